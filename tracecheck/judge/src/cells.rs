@@ -26,7 +26,8 @@ pub fn ellipsize(text: &str, width: usize) -> String {
     if self::width(text) <= width {
         text.to_owned()
     } else {
-        split(text, width.saturating_sub(1)).0.to_owned() + "…"
+        let (head, _) = split(text, width.saturating_sub(1));
+        head.to_owned() + "…"
     }
 }
 

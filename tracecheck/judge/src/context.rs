@@ -22,14 +22,14 @@ mod server;
 pub mod shards;
 
 pub use clients::op_of;
-pub(crate) use clients::{Clients, LastOperation, is_client};
+pub(crate) use clients::{Clients, ExecutedEntry, LastOperation, RecordedResponse, is_client};
 pub(crate) use commits::Commit;
-pub(crate) use links::{MAX_SENT_PER_LINK, Request, RequestLookup};
-pub(crate) use log::{EntryLookup, Log, Slot};
+pub(crate) use links::{Inbox, MAX_SENT_PER_LINK, Request, RequestLookup};
+pub(crate) use log::{EntryLookup, Log, NO_OP, Slot};
 pub(crate) use members::Members;
 pub(crate) use per_server::PerServer;
-pub(crate) use replica::{Image, OldDisk, ReplacedEntries, Replica, Write};
-pub(crate) use server::{DiskState, ServerView, Step, Trigger};
+pub(crate) use replica::{Image, OldDisk, ReplacedEntries, Replica, TermAndVote, Write};
+pub(crate) use server::{DiskState, RecordedState, ServerView, Step, Trigger};
 
 use crate::coverage::Coverage;
 use crate::order::{Admission, Order, StampError};
@@ -166,10 +166,10 @@ impl Context {
             _ => self.records += 1,
         }
 
-        if self.now.oddity.is_some() || self.now.missing.is_some() {
+        if self.stamp_error().is_some() || self.now.missing.is_some() {
             self.note_missing_records(record.at);
         }
-        if self.now.oddity == Some(StampError::Repeated) {
+        if self.stamp_error() == Some(StampError::Repeated) {
             return false;
         }
 
@@ -177,7 +177,10 @@ impl Context {
         self.shards.observe(record);
         if let Event::GroupFormed { group, servers } = &record.event {
             self.inactive_clusters.get_or_insert_with(*group, || InactiveCluster::new(servers));
-            if let Some(server) = record.server().filter(|server| !self.is_judged(*server)) {
+            // A scripted server that forms a group belongs to a project: see `embedded`.
+            if let Some(server) = record.server()
+                && !self.is_judged(server)
+            {
                 self.embedded.insert(server);
             }
         }
@@ -201,10 +204,16 @@ impl Context {
         self.now.opens
     }
 
+    /// Returns how the current record's stamp is out of sequence, if it is.
+    #[inline]
+    pub(crate) fn stamp_error(&self) -> Option<StampError> {
+        self.now.oddity
+    }
+
     /// Tracks whether a project's server runs Raft. For Raft's rules, its incarnation begins not
     /// with its first record, but when it starts Raft. Until then, it counts as scripted.
     fn observe_embedded(&mut self, server: Server, record: &Record) {
-        if self.now.opens {
+        if self.begins_incarnation() {
             self.now.opens = false;
             self.scripted.insert(server);
         }
@@ -218,23 +227,23 @@ impl Context {
     /// of its node.
     fn note_missing_records(&mut self, at: Stamp) {
         // A killed process can lose only its last records. That may explain a missing cause or
-        // incarnation, but never a gap in the middle.
-        let Context { now, gaps, tails, lost_tails, .. } = self;
-        let ends = if *lost_tails { tails } else { &mut *gaps };
-        if let Some(missing) = now.missing {
-            ends.get_or_insert_with(missing.node, || format!("{missing}, the cause of {at}"));
+        // incarnation, which then counts as a lost tail, but never a gap in the middle.
+        let stamp_error = self.stamp_error();
+        let tails_or_gaps = if self.lost_tails { &mut self.tails } else { &mut self.gaps };
+        if let Some(cause) = self.now.missing {
+            tails_or_gaps.get_or_insert_with(cause.node, || format!("{cause}, the cause of {at}"));
         }
 
-        match now.oddity {
+        match stamp_error {
             Some(StampError::MissingIncarnation { .. }) => {
-                ends.get_or_insert_with(at.node, || {
+                tails_or_gaps.get_or_insert_with(at.node, || {
                     format!("one or more incarnations of {} before {at}", at.node)
                 });
             }
             Some(StampError::Gap { after }) => {
-                let lost_text = pluralize(at.seq - after - 1, "record");
-                gaps.get_or_insert_with(at.node, || {
-                    format!("{lost_text} of {} before {at}", at.node)
+                let records = pluralize(at.seq - after - 1, "record");
+                self.gaps.get_or_insert_with(at.node, || {
+                    format!("{records} of {} before {at}", at.node)
                 });
             }
             Some(StampError::Repeated) | None => {}
@@ -244,8 +253,9 @@ impl Context {
     /// Updates votes, timeouts and messages from a record. Returns whether the record begins a
     /// step.
     fn update_server(&mut self, server: Server, record: &Record) -> bool {
+        let begins_incarnation = self.begins_incarnation();
         let view = self.servers.get_mut(server);
-        if self.now.opens {
+        if begins_incarnation {
             *view = ServerView::default();
         }
         let begins_step = view.observe(record);
@@ -281,14 +291,15 @@ impl Context {
     /// Updates logs, disks, commits and in-flight AppendEntries from a record.
     fn update_replica(&mut self, server: Server, record: &Record, begins_step: bool) {
         let position = self.now.position;
+        let begins_incarnation = self.begins_incarnation();
         self.members.observe(&record.event);
 
         let replica = self.replicas.get_mut(server);
-        if begins_step || self.now.opens {
+        if begins_step || begins_incarnation {
             replica.begin_step();
             self.members.begin_step(server, position);
         }
-        if self.now.opens {
+        if begins_incarnation {
             let state = match record.event {
                 Event::ServerStart { .. } => record.state,
                 _ => None,
@@ -308,7 +319,7 @@ impl Context {
                 | Event::SnapshotWrite { .. }
                 | Event::LogCompact { .. }
         );
-        if is_write || self.now.opens {
+        if is_write || begins_incarnation {
             let log = &self.replicas.get_mut(server).written.log;
             self.members.update_from_log(server, log, position);
         }
@@ -352,11 +363,12 @@ impl Context {
         let replica = self.replicas.get_mut(server);
         match record.event {
             Event::Restored { term, voted_for, snap_index, snap_term, ref entries } => {
-                let image = Image::restored((term, voted_for), (snap_index, snap_term), entries);
-                replica.restore(image, now);
+                let vote = TermAndVote { term, voted_for };
+                replica.restore(Image::restored(vote, (snap_index, snap_term), entries), now);
             }
+            // A write at index 0 stores only the term and the vote.
             Event::LogWrite { term, voted_for, from: 0, .. } => {
-                replica.write(Write::Vote((term, voted_for)), now);
+                replica.write(Write::Vote(TermAndVote { term, voted_for }), now);
             }
             Event::LogWrite { from, ref entries, .. } => {
                 let slots = entries.iter().map(Slot::from).collect();
@@ -367,7 +379,8 @@ impl Context {
             }
             Event::LogCompact { upto } => replica.write(Write::Compact { upto }, now),
             Event::Durable { term, voted_for, last_index, last_term, snap_index } => {
-                replica.synced((term, voted_for), (last_index, last_term), snap_index, now);
+                let vote = TermAndVote { term, voted_for };
+                replica.note_sync(vote, last_index, last_term, snap_index, now);
             }
             Event::AppendEntry { to, term, prev_index, prev_term, ref entries, leader_commit } => {
                 let request = Request::new(at, term, leader_commit, prev_index, prev_term, entries);
@@ -420,6 +433,16 @@ impl Context {
     /// Returns the server's current step.
     pub(crate) fn step(&self, server: Server) -> Step {
         self.servers.get(server).map(|view| view.step).unwrap_or_default()
+    }
+
+    /// Returns the state that a server last recorded in its current incarnation.
+    pub(crate) fn state(&self, server: Server) -> Option<&State> {
+        Some(&self.server(server)?.state.as_ref()?.state)
+    }
+
+    /// Returns a server's state before its current step, if the trace shows it.
+    pub(crate) fn state_before_step(&self, server: Server) -> Option<&State> {
+        Some(&self.server(server)?.step.before.as_ref()?.state)
     }
 
     /// Whether a message may have arrived at a server after this record of it.

@@ -41,6 +41,7 @@ const DURABILITY: &[Action] = &[Action::LogWrite, Action::Durable, Action::Send]
 /// The events that link an answer to the contents of its request.
 const DELIVERIES: &[Action] = &[Action::AppendEntry, Action::Send, Action::Recv];
 
+/// Returns what the rule with this ID needs from a trace.
 fn needs(id: &str) -> &'static [Need] {
     use Action as A;
     use Need::{Disks, Events, Logs, States, Voters};
@@ -133,7 +134,8 @@ impl Coverage {
         Coverage {
             actions: expected.iter().fold(0, |actions, action| actions | bit(*action)),
             is_kit: false,
-            promises_readiness: declared.is_some_and(|it| it.contains(&Action::SystemReady)),
+            promises_readiness: declared
+                .is_some_and(|actions| actions.contains(&Action::SystemReady)),
             has_states: false,
             has_real_disks,
             ..Coverage::KIT
@@ -179,19 +181,30 @@ impl Coverage {
     pub(crate) fn missing_for(&self, id: &str) -> Vec<&'static str> {
         let needs = needs(id);
         let needed: Vec<Action> = needs.iter().flat_map(|need| self.events_for(*need)).collect();
-        let is_missing = |action: &&Action| needed.contains(action) && !self.has(**action);
-        let mut missing: Vec<_> =
-            Action::ALL.iter().filter(is_missing).map(|it| it.name()).collect();
-        let needs_states = |need: &Need| match need {
-            Need::Voters | Need::Disks => !self.events_for(*need).is_empty(),
-            _ => matches!(need, Need::States),
-        };
-        if !self.has_states && needs.iter().any(needs_states) {
+        let mut missing = Vec::new();
+        for action in Action::ALL {
+            if needed.contains(action) && !self.has(*action) {
+                missing.push(action.name());
+            }
+        }
+
+        if !self.has_states && needs.iter().any(|need| self.requires_states(*need)) {
             missing.push("state");
         }
         missing
     }
 
+    /// Whether a need can be met only if records have a `state`.
+    fn requires_states(&self, need: Need) -> bool {
+        match need {
+            Need::States => true,
+            // These matter only in runs in which they also need events.
+            Need::Voters | Need::Disks => !self.events_for(need).is_empty(),
+            Need::Events(_) | Need::Logs => false,
+        }
+    }
+
+    /// Returns the events that must be recorded to meet a need in this run.
     fn events_for(&self, need: Need) -> Vec<Action> {
         let mut events = Vec::new();
         match need {

@@ -78,11 +78,16 @@ impl ActiveRule {
         self.tally.failure.is_some()
     }
 
+    /// Ends the run for the servers without a group and then for each group, up to the first
+    /// violation.
     fn finish(&mut self, cx: &mut Context, end: End) {
-        let groups = self.groups.iter_mut().map(|(group, rule)| (Some(*group), rule));
-        for (group, rule) in std::iter::once((None, &mut self.rule)).chain(groups) {
+        if self.tally.failure.is_none() {
+            cx.select(None);
+            self.rule.finish(cx, end, &mut self.tally);
+        }
+        for (group, rule) in self.groups.iter_mut() {
             if self.tally.failure.is_none() {
-                cx.select(group);
+                cx.select(Some(*group));
                 rule.finish(cx, end, &mut self.tally);
             }
         }
@@ -183,30 +188,30 @@ impl Judge {
     pub fn observe(&mut self, record: &Record) -> Option<Violation> {
         let is_in_sequence = self.cx.observe(record);
         let Judge { cx, active, rules_by_action, .. } = self;
-        let row = &rules_by_action[record.event.action() as usize];
+        let readers = &rules_by_action[record.event.action() as usize];
 
-        let mut first = None;
+        let mut first_violated = None;
         let is_ordinary = is_in_sequence && !cx.begins_incarnation() && record.clock.is_none();
         if is_ordinary && cx.group.is_none() {
             // Nearly every record takes this path, which decides how fast the judge is.
-            for &index in &row.ordinary {
+            for &index in &readers.ordinary {
                 let ActiveRule { rule, tally, .. } = &mut active[usize::from(index)];
                 if tally.failure.is_none() {
                     rule.observe(cx, record, tally);
                     if tally.failure.is_some() {
-                        first = first.or(Some(index));
+                        first_violated = first_violated.or(Some(index));
                     }
                 }
             }
         } else {
-            for &index in &row.all {
+            for &index in &readers.all {
                 let is_violated = active[usize::from(index)].observe(cx, record, is_in_sequence);
                 if is_violated {
-                    first = first.or(Some(index));
+                    first_violated = first_violated.or(Some(index));
                 }
             }
         }
-        active[usize::from(first?)].violation()
+        first_violated.and_then(|index| active[usize::from(index)].violation())
     }
 
     /// Works like [`Judge::observe`], but keeps the first violation in `first`, and returns whether
@@ -280,7 +285,7 @@ fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
 /// Lists the rules that need each kind of event.
 fn index_by_action(active: &[ActiveRule], cx: &Context) -> Vec<Readers> {
     // `Action::ALL` is in discriminant order, and `observe` uses the discriminants as indexes.
-    let mut rows = vec![Readers::default(); Action::ALL.len()];
+    let mut by_action = vec![Readers::default(); Action::ALL.len()];
     for (index, active) in active.iter().enumerate() {
         let index = u8::try_from(index).expect("there are fewer than 256 rules");
         let actions = match active.info.wants {
@@ -289,17 +294,19 @@ fn index_by_action(active: &[ActiveRule], cx: &Context) -> Vec<Readers> {
         };
 
         for action in actions {
-            let row = &mut rows[*action as usize];
-            // Output printed by student code never affects a verdict.
-            if *action == Action::Printed || row.all.last() == Some(&index) {
+            let readers = &mut by_action[*action as usize];
+            // Skip an action that the rule lists twice, and output printed by student code, which
+            // never affects a verdict.
+            let is_listed = readers.all.last() == Some(&index);
+            if is_listed || *action == Action::Printed {
                 continue;
             }
-            row.all.push(index);
+            readers.all.push(index);
             if active.rule.needs_ordinary_record(cx, *action) {
-                row.ordinary.push(index);
+                readers.ordinary.push(index);
             }
         }
     }
 
-    rows
+    by_action
 }

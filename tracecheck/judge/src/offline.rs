@@ -19,9 +19,16 @@ pub struct Offline {
     sequencer: Sequencer<u64>,
     violations: Vec<LocatedViolation>,
     /// The reason for the failure, if the trace says that the run failed.
-    failed: Option<Violation>,
+    run_failure: Option<Violation>,
     /// The records of another recorder. They wait until it is known which events it writes.
-    deferred: Option<(Coverage, Vec<(u64, Record)>)>,
+    deferred: Option<Deferred>,
+}
+
+/// The records read so far, and the kinds of events among them.
+struct Deferred {
+    coverage: Coverage,
+    /// Each record with its line number.
+    records: Vec<(u64, Record)>,
 }
 
 /// The pseudo-rule that is reported when the trace itself says that the run failed.
@@ -59,36 +66,37 @@ impl Offline {
 
     fn from_judge(judge: Judge) -> Offline {
         let sequencer = Sequencer::new();
-        Offline { judge, sequencer, violations: Vec::new(), failed: None, deferred: None }
+        Offline { judge, sequencer, violations: Vec::new(), run_failure: None, deferred: None }
     }
 
     /// Judges a trace that the kit did not write, and skips the rules that need events it does not
     /// record: see [`Verdicts::not_checked`]. It records the events that occur in it, and either
     /// those that its header has `declared` or those of the design. The trace is kept in memory.
     pub fn for_other_recorder(mut self, declared: Option<&[Action]>) -> Offline {
-        self.deferred = Some((self.judge.empty_coverage(declared), Vec::new()));
+        let coverage = self.judge.empty_coverage(declared);
+        self.deferred = Some(Deferred { coverage, records: Vec::new() });
         self
     }
 
     /// Adds the record read from this line.
     pub fn push(&mut self, line: u64, record: Record) {
-        if let Some((coverage, records)) = &mut self.deferred {
+        if let Some(Deferred { coverage, records }) = &mut self.deferred {
             coverage.add(&record);
             records.push((line, record));
             return;
         }
         if let Event::RunFailed { why } = &record.event {
-            self.failed = Some(scenario_violation(why, record.at));
+            self.run_failure = Some(scenario_violation(why, record.at));
         }
         let Offline { judge, sequencer, violations, .. } = self;
         sequencer.push(line, record, |line, record| observe(judge, violations, line, &record));
     }
 
     /// Returns the verdicts, and each violation with the line of the record that completes it.
-    /// `cut` means that the file ends in the middle of a line, in which case the trace counts as
-    /// truncated even if it has a RunEnd.
-    pub fn finish(mut self, cut: bool) -> (Verdicts, Vec<LocatedViolation>) {
-        if let Some((coverage, records)) = self.deferred.take() {
+    /// `is_cut_off` means that the file ends in the middle of a line, in which case the trace
+    /// counts as truncated even if it has a RunEnd.
+    pub fn finish(mut self, is_cut_off: bool) -> (Verdicts, Vec<LocatedViolation>) {
+        if let Some(Deferred { coverage, records }) = self.deferred.take() {
             self.judge.restrict(coverage);
             for (line, record) in records {
                 self.push(line, record);
@@ -97,12 +105,12 @@ impl Offline {
 
         let Offline { judge, sequencer, violations, .. } = &mut self;
         sequencer.finish(|line, record| observe(judge, violations, line, &record));
-        let end = if cut { End::Truncated } else { self.judge.end() };
+        let end = if is_cut_off { End::Truncated } else { self.judge.end() };
         let mut verdicts = self.judge.finish(end);
         // A rule violation is more informative than the scenario's failure message.
         let is_explained = verdicts.failed().any(|violation| !is_design_rule(violation.rule.id));
-        if !is_explained && let Some(failed) = self.failed {
-            verdicts.verdicts.insert(0, (&SCENARIO, Verdict::Fail(failed)));
+        if !is_explained && let Some(violation) = self.run_failure {
+            verdicts.verdicts.insert(0, (&SCENARIO, Verdict::Fail(violation)));
         }
         (verdicts, self.violations)
     }

@@ -110,10 +110,16 @@ struct Chain {
     incarnations: Vec<Incarnation>,
     gaps: Vec<Gap>,
     /// The current clock, by slot. The node's own entry is always the position and is not stored.
-    now: Vec<u64>,
+    clock: Vec<u64>,
     changes: Vec<ClockChange>,
     /// The clock after each change, one after the other.
-    clocks: Vec<u64>,
+    past_clocks: Vec<u64>,
+}
+
+/// What a record's stamp shows about its place in the chain.
+struct StampCheck {
+    begins_incarnation: bool,
+    error: Option<StampError>,
 }
 
 /// Consecutive records that are missing from an incarnation.
@@ -127,7 +133,7 @@ struct Gap {
 #[derive(Clone, Copy, Debug)]
 struct ClockChange {
     position: u64,
-    /// The start of the new clock in [`Chain::clocks`].
+    /// The start of the new clock in [`Chain::past_clocks`].
     offset: usize,
 }
 
@@ -137,14 +143,14 @@ impl Chain {
             node,
             incarnations: Vec::new(),
             gaps: Vec::new(),
-            now: Vec::new(),
+            clock: Vec::new(),
             changes: Vec::new(),
-            clocks: Vec::new(),
+            past_clocks: Vec::new(),
         }
     }
 
-    /// Adds a record. Returns whether it starts an incarnation, and the error in its stamp, if any.
-    fn add(&mut self, at: Stamp) -> (bool, Option<StampError>) {
+    /// Adds a record.
+    fn add(&mut self, at: Stamp) -> StampCheck {
         let previous = self.incarnations.last().copied();
 
         // The record belongs to an incarnation that has already begun.
@@ -152,10 +158,10 @@ impl Chain {
             && current.number >= at.inc
         {
             if current.number > at.inc || at.seq <= current.last {
-                return (false, Some(StampError::Repeated));
+                return StampCheck { begins_incarnation: false, error: Some(StampError::Repeated) };
             }
             let last_seq = std::mem::replace(&mut current.last, at.seq);
-            return (false, self.note_gap(at, last_seq));
+            return StampCheck { begins_incarnation: false, error: self.note_gap(at, last_seq) };
         }
 
         // It begins a new one, whose positions follow those of the previous one.
@@ -163,10 +169,9 @@ impl Chain {
         self.incarnations.push(Incarnation { number: at.inc, base, last: at.seq });
         let gap = self.note_gap(at, 0);
         let after = previous.map_or(0, |previous| previous.number);
-        if at.inc != after.saturating_add(1) {
-            return (true, Some(StampError::MissingIncarnation { after }));
-        }
-        (true, gap)
+        let is_next = at.inc == after.saturating_add(1);
+        let error = if is_next { gap } else { Some(StampError::MissingIncarnation { after }) };
+        StampCheck { begins_incarnation: true, error }
     }
 
     /// Notes the records that are missing between sequence number `after` and the record `at`.
@@ -213,8 +218,8 @@ impl Chain {
 
     /// Returns the clock after the change with this index.
     fn clock_after(&self, index: usize) -> &[u64] {
-        let end = self.changes.get(index + 1).map_or(self.clocks.len(), |next| next.offset);
-        &self.clocks[self.changes[index].offset..end]
+        let end = self.changes.get(index + 1).map_or(self.past_clocks.len(), |next| next.offset);
+        &self.past_clocks[self.changes[index].offset..end]
     }
 
     /// Returns the first position at which the clock's entry for another node reaches `count`.
@@ -285,13 +290,13 @@ impl Order {
             }
         };
 
-        let (opens, stamp_error) = self.chains[to].add(at);
+        let StampCheck { begins_incarnation, error } = self.chains[to].add(at);
         let position = self.chains[to].position(at).unwrap_or(at.seq);
-        let admission = Admission { position, opens, oddity: stamp_error, missing };
+        let admission = Admission { position, opens: begins_incarnation, oddity: error, missing };
 
         if let Some(cause) = cause
             && missing.is_none()
-            && stamp_error != Some(StampError::Repeated)
+            && error != Some(StampError::Repeated)
         {
             self.merge(to, position, cause);
         }
@@ -303,20 +308,20 @@ impl Order {
         let Some(from) = self.slots.get(cause.node).filter(|from| *from != to) else { return };
         let Some(seen) = self.chains[from].position(cause) else { return };
 
-        let mut now = std::mem::take(&mut self.chains[to].now);
+        let mut clock = std::mem::take(&mut self.chains[to].clock);
         // If this chain has already seen the cause, it has also seen all that preceded it.
-        let is_news = raise(&mut now, from, seen);
+        let is_news = raise(&mut clock, from, seen);
         if is_news {
             for (slot, &count) in self.chains[from].clock_at(seen).iter().enumerate() {
                 if slot != to && slot != from {
-                    raise(&mut now, slot, count);
+                    raise(&mut clock, slot, count);
                 }
             }
             let chain = &mut self.chains[to];
-            chain.changes.push(ClockChange { position, offset: chain.clocks.len() });
-            chain.clocks.extend_from_slice(&now);
+            chain.changes.push(ClockChange { position, offset: chain.past_clocks.len() });
+            chain.past_clocks.extend_from_slice(&clock);
         }
-        self.chains[to].now = now;
+        self.chains[to].clock = clock;
     }
 
     /// Whether the record was admitted.
@@ -368,25 +373,25 @@ impl Order {
 
     /// Returns how many records of `node` happened before the record `at`, including `at` itself.
     pub fn seen(&self, at: Stamp, node: Node) -> u64 {
-        let (Some(index), Some(slot)) = (self.position(at), self.slots.get(at.node)) else {
+        let (Some(position), Some(slot)) = (self.position(at), self.slots.get(at.node)) else {
             return 0;
         };
         if at.node == node {
-            return index;
+            return position;
         }
-        let clock = self.chains[slot].clock_at(index);
+        let clock = self.chains[slot].clock_at(position);
         self.slots.get(node).and_then(|other| clock.get(other)).copied().unwrap_or(0)
     }
 
     /// Returns the position of the first record of `node` that is `at` or happened after it, or
     /// `None` if there is none yet.
     pub fn first_after(&self, at: Stamp, node: Node) -> Option<u64> {
-        let index = self.position(at)?;
+        let position = self.position(at)?;
         if at.node == node {
-            return Some(index);
+            return Some(position);
         }
         let from = self.slots.get(at.node)?;
-        self.chains.get(self.slots.get(node)?)?.first_position_reaching(from, index)
+        self.chains.get(self.slots.get(node)?)?.first_position_reaching(from, position)
     }
 
     /// Returns a record's vector clock, or `None` if the record was not admitted. For each node,

@@ -24,15 +24,15 @@ impl ServerSet {
     }
 
     pub(crate) fn insert(&mut self, Server(number): Server) {
-        self.0[usize::from(number >> 6)] |= 1 << (number & 63);
+        self.0[usize::from(number / 64)] |= 1 << (number % 64);
     }
 
     pub(crate) fn remove(&mut self, Server(number): Server) {
-        self.0[usize::from(number >> 6)] &= !(1 << (number & 63));
+        self.0[usize::from(number / 64)] &= !(1 << (number % 64));
     }
 
     pub(crate) fn contains(&self, Server(number): Server) -> bool {
-        self.0[usize::from(number >> 6)] >> (number & 63) & 1 == 1
+        self.0[usize::from(number / 64)] >> (number % 64) & 1 == 1
     }
 
     pub(crate) fn servers(&self) -> impl Iterator<Item = Server> {
@@ -80,7 +80,7 @@ pub(crate) struct Shortfall {
 impl Shortfall {
     /// Formats the count as `1 of 3 votes`. In a joint configuration, which needs two quorums, the
     /// result is `1 vote among the new voters s1, s4 and s5`. `singular` and `plural` are the
-    /// singular and plural of the noun.
+    /// forms of the noun.
     pub(crate) fn format_count(&self, singular: &str, plural: &str) -> String {
         let Shortfall { actual, total, .. } = self;
         match self.half {

@@ -1,7 +1,8 @@
 //! The interface between the judge and its rules.
 //!
 //! A rule sees the records one at a time, keeps whatever state it needs, and reports to its
-//! [`Tally`]. Rules do not depend on each other or on timestamps.
+//! [`Tally`]. Rules do not depend on each other. Only two compare timestamps: L8, to tell
+//! heartbeats from bursts, and K6, to order the operations of a real cluster's clients.
 //!
 //! An *obligation* is one occasion on which a rule applies, such as one vote or one commit. A rule
 //! reports each as met, as violated (a `Failure`), or as unknown if the trace does not show

@@ -44,7 +44,7 @@ impl<T> Sequencer<T> {
     /// arrived.
     pub fn push(&mut self, tag: T, record: Record, mut release: impl FnMut(T, Record)) {
         let at = record.at;
-        let blocked = self.blocked_by(&record);
+        let awaited_cause = self.awaited_cause(&record);
 
         let stream = self.stream(at.node);
         let is_new_incarnation =
@@ -55,13 +55,13 @@ impl<T> Sequencer<T> {
         if !stream.held.is_empty() {
             // A node's records stay in order, so this one waits behind those already held.
             stream.held.push_back((tag, record));
-        } else if let Some(cause) = blocked {
+        } else if let Some(cause) = awaited_cause {
             stream.held.push_back((tag, record));
             self.waiting.get_or_default(cause).push(at.node);
         } else {
             release(tag, record);
-            let mut released = self.mark_released(at);
-            self.release_ready(&mut released, &mut release);
+            let mut ready = self.mark_released(at);
+            self.release_ready(&mut ready, &mut release);
         }
 
         if is_new_incarnation {
@@ -72,7 +72,7 @@ impl<T> Sequencer<T> {
     /// Releases the records that are still held back because their causes are missing or form a
     /// cycle.
     pub fn finish(&mut self, mut release: impl FnMut(T, Record)) {
-        while let Some(node) = self.first_held() {
+        while let Some(node) = self.next_to_force() {
             let mut ready = vec![node];
             self.force_release(node, &mut ready, &mut release);
             self.release_ready(&mut ready, &mut release);
@@ -86,7 +86,7 @@ impl<T> Sequencer<T> {
 
     /// Picks a node whose next record will be released without its cause. Prefers a record whose
     /// cause is not itself held back, so that causal order is preserved wherever possible.
-    fn first_held(&self) -> Option<Node> {
+    fn next_to_force(&self) -> Option<Node> {
         let mut fallback = None;
         for (node, stream) in self.nodes.iter() {
             let Some((_, record)) = stream.held.front() else { continue };
@@ -112,14 +112,15 @@ impl<T> Sequencer<T> {
         last.is_some_and(|last| at.seq <= *last)
     }
 
-    /// Whether a record was received but not released. A missing record is treated like its
-    /// neighbours.
+    /// Whether a record was received but not released. A record that is missing from the file
+    /// counts as received once a later one of its incarnation has been.
     fn is_held(&self, at: Stamp) -> bool {
         let arrived = self.nodes.get(&at.node).and_then(|stream| stream.received.get(&at.inc));
         arrived.is_some_and(|last| at.seq <= *last) && !self.is_released(at)
     }
 
-    fn blocked_by(&self, record: &Record) -> Option<Stamp> {
+    /// Returns the record's cause, if that has not been released yet.
+    fn awaited_cause(&self, record: &Record) -> Option<Stamp> {
         record.cause.filter(|cause| !self.is_released(*cause))
     }
 
@@ -163,7 +164,7 @@ impl<T> Sequencer<T> {
             while let Some((_, first)) =
                 self.nodes.get(&node).and_then(|stream| stream.held.front())
             {
-                if let Some(cause) = self.blocked_by(first) {
+                if let Some(cause) = self.awaited_cause(first) {
                     self.waiting.get_or_default(cause).push(node);
                     break;
                 }
@@ -173,10 +174,10 @@ impl<T> Sequencer<T> {
     }
 
     /// Releases the records that are waiting for missing records from older incarnations, which can
-    /// no longer arrive once a new incarnation has begun.
-    fn release_orphaned(&mut self, opened: Stamp, release: &mut impl FnMut(T, Record)) {
-        let node = opened.node;
-        let range = Stamp { inc: 0, seq: 0, node }..Stamp { inc: opened.inc, seq: 0, node };
+    /// no longer arrive once a new incarnation has begun with the record `new_start`.
+    fn release_orphaned(&mut self, new_start: Stamp, release: &mut impl FnMut(T, Record)) {
+        let node = new_start.node;
+        let range = Stamp { inc: 0, seq: 0, node }..Stamp { inc: new_start.inc, seq: 0, node };
         let awaited_causes: Vec<Stamp> =
             self.waiting.range(range).map(|(cause, _)| *cause).collect();
 

@@ -12,17 +12,19 @@ use tracecheck_schema::{Action, Node, Record, Server, format_fields};
 /// The number of cases that a rule checked, or its first violation.
 pub(crate) type Judgement = Result<usize, Violation>;
 
-/// Part of the trace format.
+/// A rule, as a trace carries it. Its field names are part of the trace format.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Definition {
     pub(crate) name: String,
     pub(crate) description: String,
+    /// The fields that form the *key*: the rule applies separately to each of their values.
     pub(crate) per: Vec<String>,
     pub(crate) kind: Kind,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum Kind {
+    /// The event, and the one that must have happened before it.
     OnlyAfter(Pattern, Pattern),
     AtMostOnce(Pattern),
     NeverBoth(Pattern, Pattern),
@@ -128,9 +130,15 @@ impl Definition {
         let others = b.group(trace, &self.per)?;
 
         // Report the pair that is complete first.
-        let conflicts = events.iter().filter_map(|(key, event)| Some((event, others.get(key)?[0])));
-        let first = conflicts.min_by_key(|(event, other)| event.position.max(other.position));
-        if let Some((event, other)) = first {
+        let mut conflicts = Vec::new();
+        for (key, event) in &events {
+            if let Some(others_with_key) = others.get(key) {
+                conflicts.push((*event, others_with_key[0]));
+            }
+        }
+        let earliest =
+            conflicts.into_iter().min_by_key(|(event, other)| event.position.max(other.position));
+        if let Some((event, other)) = earliest {
             let message = format!("{}, but {} recorded {b}.", self.describe(event, a), other.node);
             let violation = Violation::new(message).shown_by(event, "one outcome");
             return Err(violation.shown_by(other, "the other"));
@@ -166,17 +174,23 @@ impl Definition {
         results: &[&Event],
     ) -> Result<(), Violation> {
         let Liveness { trigger, result, later, everywhere } = kind;
-        let mut in_time =
-            results.iter().rev().take_while(|result| !later || result.position > event.position);
+        // Split off the results that come too early to count. The list is ordered by position.
+        let early_count = if *later {
+            results.partition_point(|result| result.position <= event.position)
+        } else {
+            0
+        };
+        let (early, in_time) = results.split_at(early_count);
 
         // Return if the result occurred. Otherwise, find out who should have recorded it.
         let (subject, hint) = if *everywhere {
             let mut servers = trace.servers.iter().filter(|server| !trace.is_gone(**server));
-            let lacking = servers
-                .find(|server| in_time.clone().all(|result| result.node != Node::from(**server)));
+            let lacking = servers.find(|server| {
+                in_time.iter().rev().all(|result| result.node != Node::from(**server))
+            });
             let Some(server) = lacking else { return Ok(()) };
             (format!("{server} never"), snapshot_hint(trace, *server))
-        } else if in_time.next().is_some() {
+        } else if !in_time.is_empty() {
             return Ok(());
         } else if self.is_local(event) {
             ("never".to_owned(), None)
@@ -199,7 +213,8 @@ impl Definition {
             return Err(violation.shown_by(event, format!("needs {result}, earlier or later")));
         }
         let violation = violation.shown_by(event, format!("{result} should follow"));
-        match results.iter().rfind(|result| result.position < event.position) {
+        // Show the last earlier result, without a note. Skip the trigger, which may be one too.
+        match early.iter().rfind(|result| result.position < event.position) {
             Some(earlier) => Err(violation.shown_by(earlier, "")),
             None => Err(violation),
         }
@@ -231,12 +246,12 @@ impl Definition {
 
     /// Returns `s2 recorded "Voted" for txn=7`.
     fn describe(&self, event: &Event, pattern: &Pattern) -> String {
+        let key_fields = self.key_without_node(event);
         let mut key = event.fields.clone();
-        let fields = self.key_without_node(event);
-        key.retain(|field, _| fields.contains(field));
-        let key =
+        key.retain(|field, _| key_fields.contains(field));
+        let scope =
             if key.is_empty() { String::new() } else { format!(" for {}", format_fields(&key)) };
-        format!("{} recorded {pattern}{key}", event.node)
+        format!("{} recorded {pattern}{scope}", event.node)
     }
 }
 

@@ -37,21 +37,24 @@ impl Pattern {
         self
     }
 
-    /// Returns the matching events, each with the values of its `key` fields.
+    /// Returns the matching events, each with the values of its `key_fields`.
     pub(crate) fn select<'a>(
         &self,
         trace: &'a Trace<'_>,
-        key: &[String],
+        key_fields: &[String],
     ) -> Result<Vec<(Key, &'a Event)>, Violation> {
         let mut selected = Vec::new();
         trace.note_lookup(&self.name);
         for event in trace.events.iter().filter(|event| event.name == self.name) {
+            // Read every field even after a mismatch, so that a missing one is always reported.
             let mut matches = true;
             for (field, value) in &self.fields {
-                matches &= event.text(field)? == canonical(value);
+                if event.text(field)? != canonical(value) {
+                    matches = false;
+                }
             }
             if matches {
-                selected.push((event.key(key)?, event));
+                selected.push((event.key(key_fields)?, event));
             }
         }
         Ok(selected)
@@ -61,10 +64,10 @@ impl Pattern {
     pub(crate) fn group<'a>(
         &self,
         trace: &'a Trace<'_>,
-        key: &[String],
+        key_fields: &[String],
     ) -> Result<BTreeMap<Key, Vec<&'a Event>>, Violation> {
         let mut groups: BTreeMap<Key, Vec<&Event>> = BTreeMap::new();
-        for (key, event) in self.select(trace, key)? {
+        for (key, event) in self.select(trace, key_fields)? {
             groups.entry(key).or_default().push(event);
         }
         Ok(groups)

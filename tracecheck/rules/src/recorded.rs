@@ -4,6 +4,7 @@ use crate::kinds::{Definition, Kind};
 use crate::rule::Rule;
 use crate::trace::Trace;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use tracecheck_judge::wording::escape_control;
 use tracecheck_judge::{RuleInfo, Verdict, is_from_real_cluster};
@@ -156,23 +157,39 @@ fn is_suspicious(rule: &Rule, trace: &Trace<'_>) -> bool {
     missing.is_some_and(|missing| missing.has_similar)
 }
 
+/// One incarnation of a node.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Process {
+    node: Node,
+    inc: u32,
+}
+
+impl fmt::Display for Process {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}-{}", self.node, self.inc)
+    }
+}
+
 /// Returns the rules on which all processes agree. A simulated run from before traces carried rules
 /// has none, and records the test's verdict instead.
 fn carried_rules(records: &[Record], is_real: bool) -> Result<Vec<Definition>, String> {
     // Collect the rules of each process. Every process of a real run counts, even one without any.
     let mut processes = BTreeMap::new();
     for Record { at, event, .. } in records {
+        let process = Process { node: at.node, inc: at.inc };
         if let Some(KitEvent::Rules { rules }) = KitEvent::decode(event) {
-            processes.insert((at.node, at.inc), Some(rules));
+            processes.insert(process, Some(rules));
         } else if is_real {
-            processes.entry((at.node, at.inc)).or_default();
+            processes.entry(process).or_default();
         }
     }
 
     // They must all be the same.
-    let Some(((node, inc), rules)) = processes.pop_first() else { return Ok(Vec::new()) };
-    if let Some(((other, other_inc), _)) = processes.iter().find(|(_, other)| **other != rules) {
-        return Err(format!("{node}-{inc} and {other}-{other_inc} carry different rules"));
+    let Some((first, rules)) = processes.pop_first() else { return Ok(Vec::new()) };
+    for (other, other_rules) in &processes {
+        if *other_rules != rules {
+            return Err(format!("{first} and {other} carry different rules"));
+        }
     }
 
     let definitions: Vec<Definition> = match rules {

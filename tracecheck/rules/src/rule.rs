@@ -136,6 +136,7 @@ impl Rule {
     }
 
     pub(crate) fn new(definition: Definition) -> Rule {
+        // A `RuleInfo` holds only `'static` text, so leak it.
         let leak = |text: &str| &*escape_control(text).leak();
         let Definition { name, description, kind, .. } = &definition;
         let info = RuleInfo::custom(leak(name), leak(description), leak(&kind.requirement()));
@@ -206,7 +207,8 @@ impl Rule {
         (info, trace.verdict(info, judgement))
     }
 
-    /// Reports a misspelled key of a function, which does not read it.
+    /// Reports a misspelled field in the key of a function's rule. The function does not read the
+    /// key, so nothing else would notice.
     fn check_key(&self, trace: &Trace<'_>) -> Result<(), Violation> {
         let fields = trace.events.iter().flat_map(|event| event.fields.keys());
         let known: BTreeSet<&str> = fields.map(String::as_str).collect();
@@ -226,10 +228,11 @@ impl Rule {
         let is_witness =
             |event: &Event| violation.witnesses.iter().any(|witness| witness.at == event.at);
         let Some(last) = trace.events.iter().rposition(is_witness) else { return violation };
-        let fields = self.definition.key_without_node(&trace.events[last]);
+        let last_witness = &trace.events[last];
+        let fields = self.definition.key_without_node(last_witness);
 
         // Without a key, every event would be related, so show none.
-        if let Ok(key) = trace.events[last].key(&fields)
+        if let Ok(key) = last_witness.key(&fields)
             && !key.is_empty()
         {
             let is_related = |event: &&Event| {

@@ -10,9 +10,14 @@ const MAX_LISTED: usize = 8;
 /// `Phase 1` and `Phase 2`, differ on purpose.
 pub(crate) fn similar<'a>(name: &str, known: &BTreeSet<&'a str>) -> Option<&'a str> {
     let name = simplify(name);
-    let typos =
-        known.iter().filter_map(|other| Some((typo_distance(&name, &simplify(other))?, *other)));
-    typos.min().map(|(_, other)| other)
+    let mut candidates = Vec::new();
+    for &other in known {
+        if let Some(distance) = typo_distance(&name, &simplify(other)) {
+            candidates.push((distance, other));
+        }
+    }
+    let (_, closest) = candidates.into_iter().min()?;
+    Some(closest)
 }
 
 fn simplify(name: &str) -> String {
@@ -39,7 +44,7 @@ fn typo_distance(name: &str, other: &str) -> Option<usize> {
 
 /// Whether two similar names can hardly both be meant, unlike `Prepare` and `Prepared`, or
 /// `Promised` and `Proposed`.
-pub(crate) fn is_slip(name: &str, other: &str) -> bool {
+pub(crate) fn is_certain_typo(name: &str, other: &str) -> bool {
     let is_prefix = name.starts_with(other) || other.starts_with(name);
     !is_prefix && strsim::damerau_levenshtein(&name.to_lowercase(), &other.to_lowercase()) <= 1
 }

@@ -1,10 +1,11 @@
 //! A run as rules see it: the `tracing` events, and their happened-before order.
 
-use crate::spelling::{is_slip, similar, suggest};
+use crate::spelling::{is_certain_typo, similar, suggest};
 use crate::values;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -231,21 +232,26 @@ impl<'a> Trace<'a> {
         let lookups = self.lookups();
         let known: BTreeSet<&str> = self.events.iter().map(|event| event.name.as_str()).collect();
         let unused = known.iter().copied().filter(|name| !lookups.contains(*name)).collect();
-        let missing = lookups.iter().filter(|name| !known.contains(name.as_str())).map(|name| {
-            let other = similar(name, &unused);
-            let suggestion = match other {
-                None if self.has_raft_without_leader() => "Raft never elected a leader.".to_owned(),
-                _ => suggest(other, &known, '"'),
+        let mut missing_events = Vec::new();
+        for name in lookups.iter().filter(|name| !known.contains(name.as_str())) {
+            let similar_name = similar(name, &unused);
+            let suggestion = if similar_name.is_none() && self.has_raft_without_leader() {
+                "Raft never elected a leader.".to_owned()
+            } else {
+                suggest(similar_name, &known, '"')
             };
-            MissingEvent {
+            missing_events.push(MissingEvent {
                 hint: format!("No event in the trace is named \"{name}\". {suggestion}"),
-                has_similar: other.is_some(),
-                is_certain: other.is_some_and(|other| is_slip(name, other)),
-            }
-        });
+                has_similar: similar_name.is_some(),
+                is_certain: similar_name.is_some_and(|other| is_certain_typo(name, other)),
+            });
+        }
 
         // Prefer a certain typo to a similar name, and that to no suggestion.
-        (result, missing.min_by_key(|missing| (!missing.is_certain, !missing.has_similar)))
+        let most_likely = missing_events
+            .into_iter()
+            .min_by_key(|event| Reverse((event.is_certain, event.has_similar)));
+        (result, most_likely)
     }
 
     /// Whether the nodes run Raft, but none was ever elected. That explains a missing event better

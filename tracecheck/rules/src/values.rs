@@ -5,6 +5,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::str::Chars;
 
+/// A longer number is assumed to have more digits than an `f32` would print.
+const MAX_F32_CHARS: usize = 15;
+
 /// Returns the same text for all values that print alike.
 pub(crate) fn canonical(value: &Value) -> String {
     let text = match value.as_str() {
@@ -14,7 +17,8 @@ pub(crate) fn canonical(value: &Value) -> String {
     let Ok(float) = text.parse::<f64>() else { return text };
 
     // `tracing` records an `f32` as an `f64`, which prints with more digits.
-    let is_widened = float.fract() != 0.0 && text.len() > 15 && f64::from(float as f32) == float;
+    let is_widened =
+        float.fract() != 0.0 && text.len() > MAX_F32_CHARS && f64::from(float as f32) == float;
     if is_widened {
         return (float as f32).to_string();
     }
@@ -29,10 +33,18 @@ pub(crate) fn read<T: DeserializeOwned>(value: &Value) -> serde_json::Result<T> 
         Some(text) => unquote(text).into(),
         None => value.clone(),
     };
-    T::deserialize(plain).or_else(|error| {
-        let text = canonical(value);
-        serde_json::from_str(&text).or_else(|_| T::deserialize(Value::from(text))).or(Err(error))
-    })
+    let error = match T::deserialize(plain) {
+        Ok(converted) => return Ok(converted),
+        Err(error) => error,
+    };
+
+    // Read the printed value as JSON, which turns `"7"` into a number, and then as text, which
+    // turns 7 into a string. If neither works, the first error describes the value best.
+    let text = canonical(value);
+    if let Ok(converted) = serde_json::from_str(&text) {
+        return Ok(converted);
+    }
+    T::deserialize(Value::from(text)).map_err(|_| error)
 }
 
 /// Reverses what `Debug` does to a string or a character. Returns other text unchanged.

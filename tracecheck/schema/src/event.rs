@@ -77,13 +77,21 @@ pub const LEVEL_FIELD: &str = "raftlab::level";
 /// Formats fields as `commit=true txn=7`, followed by the level, such as `[WARN]`. Omits the
 /// kit's other fields, whose names also start with `raftlab::`.
 pub fn format_fields(fields: &Fields) -> String {
-    let format = |(name, value): (&String, &serde_json::Value)| match value.as_str() {
-        Some(text) if !text.is_empty() => format!("{name}={text}"),
-        _ => format!("{name}={value}"),
-    };
-    let level = fields.get(LEVEL_FIELD).and_then(|level| Some(format!("[{}]", level.as_str()?)));
-    let others = fields.iter().filter(|(name, _)| !name.starts_with("raftlab::"));
-    others.map(format).chain(level).collect::<Vec<_>>().join(" ")
+    let mut parts = Vec::new();
+    for (name, value) in fields {
+        if name.starts_with("raftlab::") {
+            continue;
+        }
+        // Text is shown without quotes, unless it is empty.
+        parts.push(match value.as_str() {
+            Some(text) if !text.is_empty() => format!("{name}={text}"),
+            _ => format!("{name}={value}"),
+        });
+    }
+    if let Some(level) = fields.get(LEVEL_FIELD).and_then(|level| level.as_str()) {
+        parts.push(format!("[{level}]"));
+    }
+    parts.join(" ")
 }
 
 /// The reason a run failed, as stated in its report.
@@ -108,7 +116,8 @@ pub struct EntryId(
     pub u64,
 );
 
-/// Not inlined, so that the code is compiled once for each type of field.
+/// Reads the next field of a tuple. Not inlined, so that the code is compiled once for each type
+/// of field.
 #[inline(never)]
 fn next_element<'de, T: Deserialize<'de>>(elements: &mut impl SeqAccess<'de>) -> Option<T> {
     elements.next_element().ok()?

@@ -3,6 +3,10 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// The `what` of a ShardSend or ShardRecv for a response in which a server has no result for the
+/// command.
+pub const NO_SHARD_RESULT: &str = "no result";
+
 /// Whether a server serves a shard, and whether it stores its data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

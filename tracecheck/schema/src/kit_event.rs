@@ -171,7 +171,9 @@ impl KitEvent {
                 let fields = vec![("voters", join(&voters)), ("learners", join(&learners))];
                 (CHANGE_DONE.to_owned(), fields)
             }
-            KitEvent::Gone { server } => (GONE.to_owned(), vec![("server", join(&[server]))]),
+            KitEvent::Gone { server } => {
+                (GONE.to_owned(), vec![("server", server.to_string().into())])
+            }
             KitEvent::Settled => (SETTLED.to_owned(), Vec::new()),
             KitEvent::Rules { rules } => (RULES.to_owned(), vec![("rules", rules)]),
             KitEvent::Tracer { node, identity } => {
@@ -188,12 +190,15 @@ impl KitEvent {
                 (WRITE_EXECUTED.to_owned(), fields)
             }
             KitEvent::KeyChanged { key } => (KEY_CHANGED.to_owned(), vec![("key", key.into())]),
-            KitEvent::Unanswered { kind, from } => {
-                (UNANSWERED.to_owned(), vec![("kind", json!(kind)), ("from", join(&[from]))])
-            }
+            KitEvent::Unanswered { kind, from } => (
+                UNANSWERED.to_owned(),
+                vec![("kind", json!(kind)), ("from", from.to_string().into())],
+            ),
             KitEvent::Operation { text, model, value, invocation } => {
                 let mut fields = vec![(MODEL_FIELD, model.into()), (VALUE_FIELD, value.into())];
-                fields.extend(invocation.map(|seq| (INVOCATION_FIELD, seq.into())));
+                if let Some(seq) = invocation {
+                    fields.push((INVOCATION_FIELD, seq.into()));
+                }
                 (text, fields)
             }
         };

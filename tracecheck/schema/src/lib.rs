@@ -26,7 +26,7 @@ pub mod text;
 
 pub use digest::state_digest;
 pub use event::{Action, EntryId, Event, Failed, Fields, LEVEL_FIELD, Trace, format_fields};
-pub use holding::{Holding, ShardStatus};
+pub use holding::{Holding, NO_SHARD_RESULT, ShardStatus};
 pub use id::{Node, ParseNodeError, Stamp};
 pub use kit_event::{KitEvent, KitEventKind};
 pub use line::{Line, LineError, read_declared_events, read_line, write_header, write_record};

@@ -131,7 +131,7 @@ pub fn read_declared_events(header: &str) -> Result<Option<Vec<Action>>, LineErr
         events: Option<Vec<String>>,
     }
 
-    let Declaration { events } = serde_json::from_str(header).map_err(explain)?;
+    let Declaration { events } = serde_json::from_str(header).map_err(classify_error)?;
     let Some(names) = events else { return Ok(None) };
     let mut actions = Vec::new();
     for name in names {
@@ -140,7 +140,7 @@ pub fn read_declared_events(header: &str) -> Result<Option<Vec<Action>>, LineErr
     Ok(Some(actions))
 }
 
-fn explain(error: serde_json::Error) -> LineError {
+fn classify_error(error: serde_json::Error) -> LineError {
     match error.classify() {
         serde_json::error::Category::Data => LineError::NotARecord(error.to_string()),
         _ => LineError::NotJson(error.to_string()),
@@ -159,16 +159,16 @@ fn read_header(line: &str) -> Result<Header, LineError> {
     }
 
     // Check the version first, because another version's header may have other fields.
-    let Version { schema } = serde_json::from_str(line).map_err(explain)?;
+    let Version { schema } = serde_json::from_str(line).map_err(classify_error)?;
     if schema != SCHEMA {
         return Err(LineError::OtherVersion(schema));
     }
-    serde_json::from_str(line).map_err(explain)
+    serde_json::from_str(line).map_err(classify_error)
 }
 
 fn read_record(line: &str) -> Result<Record, LineError> {
     let Fields { node, inc, seq, t_ns, trace, action, body, state, cause, vc } =
-        serde_json::from_str(line).map_err(explain)?;
+        serde_json::from_str(line).map_err(classify_error)?;
     let action =
         Action::from_name(&action).ok_or_else(|| LineError::UnknownAction(action.into_owned()))?;
 
@@ -181,7 +181,7 @@ fn read_record(line: &str) -> Result<Record, LineError> {
         )));
     }
 
-    let event = Event::read_body(action, body).map_err(explain)?;
+    let event = Event::read_body(action, body).map_err(classify_error)?;
     let clock = vc.map(|Clock(clock)| clock);
     Ok(Record { at: Stamp { node, inc, seq }, t_ns, event, state, cause, clock })
 }

@@ -105,7 +105,8 @@ pub enum RejectReason {
 /// The details of a message beyond its kind and term. Vote requests and AppendEntries have separate
 /// events instead.
 ///
-/// These details are only for human readers. No rule uses them, so correct code is free to send
+/// These details are for human readers, except that rule D1 uses `Chunk` and `Installed` to tell
+/// which snapshot a reply acknowledges. No rule restricts them, so correct code is free to send
 /// more than the paper requires. Complete messages are not recorded, because traces would be ten
 /// times as long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

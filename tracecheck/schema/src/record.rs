@@ -35,7 +35,11 @@ impl Header {
         else {
             return false;
         };
-        version.len() == own.len() && version[..2] != [0, 0] && version <= own
+        if version.len() != own.len() {
+            return false;
+        }
+        // A version 0.0.x counts as another recorder's.
+        !version.starts_with(&[0, 0]) && version <= own
     }
 }
 

@@ -52,12 +52,17 @@ fn find() -> PathBuf {
     if !cfg!(unix) {
         crate::missing("a browser can only be controlled through Unix pipes");
     }
-    let selected = std::env::var_os(BROWSER_VARIABLE).map(PathBuf::from);
-    let find_on_macos = || Some(PathBuf::from(MACOS_CHROME_PATH)).filter(|path| path.is_file());
-    let program = selected
-        .or_else(|| BROWSER_NAMES.into_iter().find_map(crate::find_program))
-        .or_else(find_on_macos);
-    program.unwrap_or_else(|| crate::missing("neither Chromium nor Chrome is installed"))
+    if let Some(selected) = std::env::var_os(BROWSER_VARIABLE) {
+        return selected.into();
+    }
+    if let Some(program) = BROWSER_NAMES.into_iter().find_map(crate::find_program) {
+        return program;
+    }
+    let macos_chrome = PathBuf::from(MACOS_CHROME_PATH);
+    if !macos_chrome.is_file() {
+        crate::missing("neither Chromium nor Chrome is installed");
+    }
+    macos_chrome
 }
 
 /// Reads the browser's messages on a separate thread, so that the receiver can time out.
@@ -120,12 +125,12 @@ impl Browser {
             .write_all(format!("{message}\0").as_bytes())
             .expect("the browser reads commands");
         loop {
-            let mut answer = self.read_message();
-            if answer["id"] == self.last_id {
-                assert!(answer["error"].is_null(), "{method}: {}", answer["error"]);
-                return answer["result"].take();
+            let mut response = self.read_message();
+            if response["id"] == self.last_id {
+                assert!(response["error"].is_null(), "{method}: {}", response["error"]);
+                return response["result"].take();
             }
-            self.handle_event(&answer);
+            self.handle_event(&response);
         }
     }
 
@@ -195,13 +200,13 @@ impl Browser {
     pub fn eval(&mut self, expression: &str) -> Value {
         let params =
             json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
-        let mut answer = self.call("Runtime.evaluate", params);
+        let mut response = self.call("Runtime.evaluate", params);
         assert!(
-            answer["exceptionDetails"].is_null(),
+            response["exceptionDetails"].is_null(),
             "{expression}: {}",
-            answer["exceptionDetails"]
+            response["exceptionDetails"]
         );
-        answer["result"]["value"].take()
+        response["result"]["value"].take()
     }
 
     /// Returns the visible text of an element.

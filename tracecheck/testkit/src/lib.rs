@@ -72,23 +72,30 @@ pub fn run(tests: Vec<Test>) -> ExitCode {
     let are_tools_required = std::env::var_os("RAFTLAB_TOOLS")
         .is_some_and(|value| value == "required")
         || std::env::var_os("NEXTEST").is_some();
-    let trial = |(name, test): Test| {
-        Trial::ignorable_test(name, move || {
-            let Err(payload) = catch_unwind(AssertUnwindSafe(test)) else {
-                return Ok(Completion::Completed);
-            };
-            let Missing(reason) = *payload.downcast().unwrap_or_else(|panic| resume_unwind(panic));
-            if are_tools_required {
-                return Err(Failed::from(format!("cannot run this test: {reason}")));
-            }
-            Ok(Completion::ignored_with(reason))
-        })
-    };
+    let trials = tests.into_iter().map(|(name, test)| {
+        Trial::ignorable_test(name, move || run_test(test, are_tools_required))
+    });
+
     let mut arguments = Arguments::from_args();
     // Unlike libtest, libtest-mimic does not read this variable.
-    arguments.test_threads =
-        arguments.test_threads.or_else(|| std::env::var("RUST_TEST_THREADS").ok()?.parse().ok());
-    libtest_mimic::run(&arguments, tests.into_iter().map(trial).collect()).exit_code()
+    if arguments.test_threads.is_none()
+        && let Ok(count) = std::env::var("RUST_TEST_THREADS")
+    {
+        arguments.test_threads = count.parse().ok();
+    }
+    libtest_mimic::run(&arguments, trials.collect()).exit_code()
+}
+
+/// Runs one test. If it ends with [`missing`], it is ignored or fails. Any other panic propagates.
+fn run_test(test: impl FnOnce(), are_tools_required: bool) -> Result<Completion, Failed> {
+    let Err(payload) = catch_unwind(AssertUnwindSafe(test)) else {
+        return Ok(Completion::Completed);
+    };
+    let Missing(reason) = *payload.downcast().unwrap_or_else(|panic| resume_unwind(panic));
+    if are_tools_required {
+        return Err(Failed::from(format!("cannot run this test: {reason}")));
+    }
+    Ok(Completion::ignored_with(reason))
 }
 
 /// Waits until `is_done` returns true. `condition` completes the phrase "waiting until …".

@@ -25,9 +25,11 @@ impl fmt::Display for Op {
 /// Returns the two ranges of client IDs that a production server may assign: one for clients and
 /// one for itself. The server uses its own IDs for operations from programs that have no session.
 pub fn client_ids(server: u8) -> [RangeInclusive<u32>; 2] {
-    const HALF: u32 = 1 << 23;
-    let first = u32::from(server) * 2 * HALF;
-    [first, first + HALF].map(|first| first..=first + (HALF - 1))
+    // The top byte of an ID is the server's number, and the next bit selects the range.
+    const RANGE_LEN: u32 = 1 << 23;
+    let first_for_clients = u32::from(server) * 2 * RANGE_LEN;
+    let first_for_server = first_for_clients + RANGE_LEN;
+    [first_for_clients, first_for_server].map(|first| first..=first + (RANGE_LEN - 1))
 }
 
 /// An operation on one key. A key that was never written, or that was deleted, reads as the empty

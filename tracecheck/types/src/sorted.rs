@@ -24,6 +24,7 @@ impl<K, V> Default for SortedMap<K, V> {
 }
 
 impl<K: Ord, V> SortedMap<K, V> {
+    /// Returns the index of a key, or as the error the index at which it would be inserted.
     fn position<Q: Ord + ?Sized>(&self, key: &Q) -> Result<usize, usize>
     where
         K: Borrow<Q>,
@@ -43,21 +44,26 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 
     pub fn get(&self, key: &K) -> Option<&V> {
-        Some(&self.0[self.position(key).ok()?].1)
+        let (_, value) = &self.0[self.position(key).ok()?];
+        Some(value)
     }
 
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         let index = self.position(key).ok()?;
-        Some(&mut self.0[index].1)
+        let (_, value) = &mut self.0[index];
+        Some(value)
     }
 
     pub fn get_or_insert_with(&mut self, key: K, value: impl FnOnce() -> V) -> &mut V {
-        let position = self.position(&key);
-        let (Ok(index) | Err(index)) = position;
-        if position.is_err() {
-            self.0.insert(index, (key, value()));
-        }
-        &mut self.0[index].1
+        let index = match self.position(&key) {
+            Ok(index) => index,
+            Err(index) => {
+                self.0.insert(index, (key, value()));
+                index
+            }
+        };
+        let (_, stored) = &mut self.0[index];
+        stored
     }
 
     pub fn get_or_default(&mut self, key: K) -> &mut V
@@ -70,7 +76,10 @@ impl<K: Ord, V> SortedMap<K, V> {
     /// Sets the value of a key, and returns its previous value.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.position(&key) {
-            Ok(index) => Some(std::mem::replace(&mut self.0[index].1, value)),
+            Ok(index) => {
+                let (_, stored) = &mut self.0[index];
+                Some(std::mem::replace(stored, value))
+            }
             Err(index) => {
                 self.0.insert(index, (key, value));
                 None
@@ -79,11 +88,12 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 
     pub fn remove(&mut self, key: &K) -> Option<V> {
-        Some(self.0.remove(self.position(key).ok()?).1)
+        let (_, value) = self.0.remove(self.position(key).ok()?);
+        Some(value)
     }
 
     pub fn pop_first(&mut self) -> Option<(K, V)> {
-        (!self.is_empty()).then(|| self.0.remove(0))
+        if self.is_empty() { None } else { Some(self.0.remove(0)) }
     }
 
     pub fn iter(&self) -> std::slice::Iter<'_, (K, V)> {

@@ -5,13 +5,28 @@
 
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::{FxHashMap, FxHashSet};
-use tracecheck_schema::{Event, Index, KitEvent, KvCall, Node, Op, Record, Stamp};
+use tracecheck_schema::{Event, Index, KitEvent, KvCall, KvOutcome, Node, Op, Record, Stamp};
 
 /// An Invoke record.
 #[derive(Clone, Debug)]
 pub(crate) struct Invocation {
     pub(crate) at: Stamp,
     pub(crate) call: KvCall,
+}
+
+/// A PutResult or GetResult record.
+#[derive(Clone, Debug)]
+pub(crate) struct RecordedResponse {
+    pub(crate) at: Stamp,
+    pub(crate) outcome: KvOutcome,
+}
+
+/// A log entry that a server has executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ExecutedEntry {
+    pub(crate) index: Index,
+    /// The digest of the entry's operation.
+    pub(crate) operation: u64,
 }
 
 /// The last operation invoked on a client.
@@ -29,8 +44,8 @@ pub(crate) struct LastOperation {
 pub(crate) struct Clients {
     invoked: FxHashMap<Op, Invocation>,
     last_operations: SortedMap<u32, LastOperation>,
-    /// The index and digest of the entries executed for each operation.
-    entries: FxHashMap<Op, Vec<(Index, u64)>>,
+    /// The entries executed for each operation.
+    entries: FxHashMap<Op, Vec<ExecutedEntry>>,
     /// The keys that a real server has changed for requests without a traced operation. Their
     /// values cannot be predicted from the trace.
     opaque_keys: FxHashSet<String>,
@@ -52,8 +67,8 @@ impl Clients {
                     .or_insert_with(|| Invocation { at: record.at, call: KvCall::clone(call) });
             }
             Event::Return { op, .. } => {
-                if let Some(last_op) =
-                    self.last_operations.get_mut(&op.client_id).filter(|last_op| last_op.op == *op)
+                if let Some(last_op) = self.last_operations.get_mut(&op.client_id)
+                    && last_op.op == *op
                 {
                     last_op.returned.get_or_insert(record.at);
                 }
@@ -74,8 +89,9 @@ impl Clients {
 
     fn add_entry(&mut self, op: Op, index: Index, operation: u64) {
         let entries = self.entries.entry(op).or_default();
-        if !entries.contains(&(index, operation)) {
-            entries.push((index, operation));
+        let entry = ExecutedEntry { index, operation };
+        if !entries.contains(&entry) {
+            entries.push(entry);
         }
     }
 
@@ -94,7 +110,7 @@ impl Clients {
     }
 
     /// Returns the entries that any server executed for an operation.
-    pub(crate) fn entries(&self, op: Op) -> &[(Index, u64)] {
+    pub(crate) fn entries(&self, op: Op) -> &[ExecutedEntry] {
         self.entries.get(&op).map_or(&[], Vec::as_slice)
     }
 }

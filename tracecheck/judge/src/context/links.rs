@@ -8,11 +8,27 @@ use super::log::last_of_each_term;
 use super::per_server::PerServer;
 use crate::order::partition_point_near_end;
 use std::collections::VecDeque;
-use tracecheck_schema::{EntryId, Index, Server, Stamp, Term};
+use tracecheck_schema::{EntryId, Index, Record, Server, Stamp, Term};
 
 /// The maximum number of sent messages retained per pair of servers. The adversary holds a message
 /// back for seconds, in which a leader with a wide window sends thousands of others.
 pub(crate) const MAX_SENT_PER_LINK: usize = 32_768;
+
+/// The requests from one server to one incarnation of another. Rules use it as the key of a queue
+/// that pairs these requests with their replies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Inbox {
+    receiver: Server,
+    incarnation: u32,
+    sender: Server,
+}
+
+impl Inbox {
+    /// `record` is one of the receiver's, and identifies its incarnation.
+    pub(crate) fn new(receiver: Server, record: &Record, sender: Server) -> Inbox {
+        Inbox { receiver, incarnation: record.at.inc, sender }
+    }
+}
 
 /// The contents of an AppendEntries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +88,7 @@ pub(crate) enum RequestLookup<'a> {
 /// A request that has been sent.
 #[derive(Clone, Debug)]
 struct SentRequest {
-    /// The incarnation and the sequence number of its Send.
+    /// The incarnation and the sequence number of its Send, which order a sender's requests.
     key: (u32, u64),
     request: Request,
 }

@@ -6,10 +6,14 @@
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{EntryId, Index, Term};
 
+/// The digest of a leader's no-op. A no-op has an index, but is never passed to the service.
+pub(crate) const NO_OP: u64 = 0;
+
 /// An entry without its index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Slot {
     pub(crate) term: Term,
+    /// The digest of the operation, or [`NO_OP`].
     pub(crate) operation: u64,
 }
 
@@ -201,10 +205,10 @@ impl Log {
         if index < self.snapshot_index() {
             return;
         }
-        let matches = self.term_at(index) == Some(term);
-        let unknown = self.at(index) == EntryLookup::Unknown && self.term_at(index).is_none();
+        let is_match = self.term_at(index) == Some(term);
+        let may_match = self.at(index) == EntryLookup::Unknown && self.term_at(index).is_none();
         self.snapshot = (index, term);
-        if !matches && !unknown {
+        if !is_match && !may_match {
             *self = Log::restored((index, term), &[]);
         }
     }

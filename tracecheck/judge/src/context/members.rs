@@ -171,6 +171,11 @@ impl Members {
         self.used_between(server, step_start, u64::MAX)
     }
 
+    /// Returns the configuration with which a server began its current step.
+    pub(crate) fn at_step_start(&self, server: Server) -> &Period {
+        &self.used_in_step(server)[0]
+    }
+
     /// Whether the configuration's entry has not been replaced in this log.
     pub(crate) fn is_in_log(&self, period: &Period, log: &Log) -> bool {
         let Period { index, configuration, .. } = period;
@@ -181,16 +186,25 @@ impl Members {
     /// Returns the entry in this log that began the server's current, uninterrupted period as a
     /// learner, or `None` if it is not a learner.
     pub(crate) fn learner_since(&self, log: &Log, learner: Server) -> Option<(Index, Term)> {
-        let is_in_log = |(index, term): &(Index, Term)| match log.at(*index) {
-            EntryLookup::Entry(slot) => slot.term == *term,
-            EntryLookup::Covered => {
-                log.snapshot == (*index, *term) || self.committed.get(index) == Some(term)
+        // Go backwards through the log's configurations for as long as the server is a learner.
+        let mut earliest = None;
+        for &((index, term), ref configuration) in self.entries.iter().rev() {
+            let is_in_log = match log.at(index) {
+                EntryLookup::Entry(slot) => slot.term == term,
+                EntryLookup::Covered => {
+                    log.snapshot == (index, term) || self.committed.get(&index) == Some(&term)
+                }
+                EntryLookup::PastEnd | EntryLookup::Unknown => false,
+            };
+            if !is_in_log {
+                continue;
             }
-            EntryLookup::PastEnd | EntryLookup::Unknown => false,
-        };
-        let latest = self.entries.iter().rev().filter(|(index, _)| is_in_log(index));
-        let learner_entries = latest.take_while(|(_, members)| members.learners.contains(learner));
-        learner_entries.last().map(|(index, _)| *index)
+            if !configuration.learners.contains(learner) {
+                break;
+            }
+            earliest = Some((index, term));
+        }
+        earliest
     }
 
     /// Whether `voter` is a voter in the configuration of `server`.

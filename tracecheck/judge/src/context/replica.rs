@@ -17,7 +17,7 @@ use tracecheck_schema::{EntryId, Index, Server, Stamp, State, Term};
 /// The maximum number of acknowledgements retained while their messages are waiting to be sent.
 const MAX_UNSENT_CONFIRMS: usize = 1024;
 
-/// A record and its position in its node's chain.
+/// A record, and its position among the records of its node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
     pub(crate) at: Stamp,
@@ -25,7 +25,17 @@ pub(crate) struct Moment {
 }
 
 /// A server's current term, and its vote in that term.
-pub(crate) type TermAndVote = (Term, Option<Server>);
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TermAndVote {
+    pub(crate) term: Term,
+    pub(crate) voted_for: Option<Server>,
+}
+
+impl TermAndVote {
+    pub(super) fn of(state: &State) -> TermAndVote {
+        TermAndVote { term: state.term, voted_for: state.voted_for }
+    }
+}
 
 /// The contents of a disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,7 +75,13 @@ impl Image {
     }
 
     fn summary(&self) -> Summary {
-        Summary { vote: self.vote, last: self.log.end(), snapshot: self.log.snapshot_index() }
+        let (last_index, last_term) = self.log.end();
+        Summary {
+            vote: self.vote,
+            last_index,
+            last_term,
+            snapshot_index: self.log.snapshot_index(),
+        }
     }
 }
 
@@ -73,17 +89,21 @@ impl Image {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Summary {
     vote: TermAndVote,
-    last: (Index, Option<Term>),
-    snapshot: Index,
+    last_index: Index,
+    last_term: Option<Term>,
+    snapshot_index: Index,
 }
 
 impl Summary {
     /// Whether both logs end with the same entry. An unknown term counts as equal.
     fn has_same_log(&self, other: &Summary) -> bool {
-        let (index, term) = self.last;
-        let (other_index, other_term) = other.last;
-        let terms_match = term.is_none() || other_term.is_none() || term == other_term;
-        index == other_index && terms_match && self.snapshot == other.snapshot
+        let terms_match = match (self.last_term, other.last_term) {
+            (Some(term), Some(other_term)) => term == other_term,
+            _ => true,
+        };
+        self.last_index == other.last_index
+            && terms_match
+            && self.snapshot_index == other.snapshot_index
     }
 }
 
@@ -194,17 +214,17 @@ impl Replica {
         real_disks: bool,
         state: Option<State>,
         at: Stamp,
-        is_first: bool,
+        is_first_incarnation: bool,
     ) {
         // Keep the previous incarnation's disk, so that L9 can compare it with the restored one.
         let image = std::mem::take(&mut self.disk);
         let pending = std::mem::take(&mut self.pending);
         let old_disk = OldDisk { image, at: self.disk_at, pending, is_known: self.is_disk_known };
-        self.old_disk = if is_first { None } else { Some(Box::new(old_disk)) };
+        self.old_disk = if is_first_incarnation { None } else { Some(Box::new(old_disk)) };
 
         // The state shows only the vote and the end of the log.
         self.written = state.map_or_else(Image::default, |state| Image {
-            vote: (state.term, state.voted_for),
+            vote: TermAndVote::of(&state),
             log: Log::unknown(state.last_index, state.last_term),
         });
         self.has_real_disk = real_disks;
@@ -256,11 +276,13 @@ impl Replica {
 
     /// Returns the term that was at an index before the current step overwrote any entries.
     fn term_before_step(&self, index: Index) -> Option<Term> {
-        let replaced = self.replaced.as_ref().and_then(|replaced| {
-            let offset = usize::try_from(index.checked_sub(replaced.from)?).ok()?;
-            replaced.slots.get(offset).map(|slot| slot.term)
-        });
-        replaced.or_else(|| self.written.log.term_at(index))
+        if let Some(replaced) = &self.replaced
+            && let Some(offset) = index.checked_sub(replaced.from)
+            && let Some(slot) = replaced.slots.get(usize::try_from(offset).unwrap_or(usize::MAX))
+        {
+            return Some(slot.term);
+        }
+        self.written.log.term_at(index)
     }
 
     /// Begins a new step.
@@ -271,18 +293,19 @@ impl Replica {
 
     /// Updates the disk from a `Durable` record by applying the longest prefix of the pending
     /// writes that is consistent with the record.
-    pub(crate) fn synced(
+    pub(crate) fn note_sync(
         &mut self,
         vote: TermAndVote,
-        (last_index, last_term): (Index, Term),
-        snapshot: Index,
+        last_index: Index,
+        last_term: Term,
+        snapshot_index: Index,
         now: Moment,
     ) {
         self.disk_at = Some(now.at);
 
         // Count the synced writes. If no prefix has both the vote and the log, match the log alone.
         // The vote is taken from the record either way.
-        let summary = Summary { vote, last: (last_index, Some(last_term)), snapshot };
+        let summary = Summary { vote, last_index, last_term: Some(last_term), snapshot_index };
         let count = self
             .longest_pending_prefix(|disk| disk.vote == vote && disk.has_same_log(&summary))
             .or_else(|| self.longest_pending_prefix(|disk| disk.has_same_log(&summary)));

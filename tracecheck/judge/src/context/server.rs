@@ -5,6 +5,7 @@
 //! the step to learn what caused a record, and what the server's state was before. An *incarnation*
 //! is a server's life between two restarts.
 
+use super::replica::TermAndVote;
 use tracecheck_schema::{EntryId, Event, Index, Kind, Record, Server, Stamp, State, Term};
 
 /// The cause of a server's current step.
@@ -19,13 +20,19 @@ pub(crate) enum Trigger {
     Message { kind: Kind, from: Server, term: Term, cause: Option<Stamp> },
 }
 
+/// A server's state, and the record that shows it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RecordedState {
+    pub(crate) state: State,
+    pub(crate) at: Stamp,
+}
+
 /// The current step of a server. All records of a step have the same state.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Step {
     pub(crate) trigger: Trigger,
-    /// The state before the step, and the record that it came from; `None` if this incarnation has
-    /// no such record.
-    pub(crate) before: Option<(State, Stamp)>,
+    /// The state before the step; `None` if no record of this incarnation shows it.
+    pub(crate) before: Option<RecordedState>,
     /// Whether a sync has completed since `before`. A sync can change the state without leaving a
     /// record of the change.
     pub(crate) synced: bool,
@@ -45,16 +52,16 @@ pub(crate) struct DiskState {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ServerView {
     /// The most recently recorded state.
-    pub(crate) state: Option<(State, Stamp)>,
+    pub(crate) state: Option<RecordedState>,
     pub(crate) step: Step,
     /// The contents of the disk after the restore or the last sync.
     pub(crate) disk: Option<DiskState>,
-    /// The vote that the server restored.
-    pub(crate) restored_vote: Option<(Term, Server)>,
+    /// The term and vote that the server started with.
+    pub(crate) restored_vote: Option<TermAndVote>,
     /// The last record whose state has another vote than the one before it.
     pub(crate) vote_changed: Option<Stamp>,
     /// The highest term in a message from a leader since the last election timeout.
-    pub(crate) last_leader_contact: Option<(Term, Stamp)>,
+    pub(crate) heard_leader_term: Option<Term>,
     /// The last election timeout.
     pub(crate) timeout: Option<Stamp>,
     /// The reply to a vote request or AppendEntries that was recorded in the current step.
@@ -87,13 +94,12 @@ impl ServerView {
                     let State { term, voted_for, last_index, .. } = state;
                     DiskState { term, voted_for, last_index, at }
                 });
-                self.restored_vote =
-                    record.state.and_then(|state| Some((state.term, state.voted_for?)));
+                self.restored_vote = record.state.as_ref().map(TermAndVote::of);
             }
             Event::Restored { term, voted_for, snap_index, ref entries, .. } => {
                 let last_index = entries.last().map_or(snap_index, |EntryId(index, _, _)| *index);
                 self.disk = Some(DiskState { term, voted_for, last_index, at });
-                self.restored_vote = voted_for.map(|to| (term, to));
+                self.restored_vote = Some(TermAndVote { term, voted_for });
             }
             Event::Durable { term, voted_for, last_index, .. } => {
                 self.disk = Some(DiskState { term, voted_for, last_index, at });
@@ -102,14 +108,10 @@ impl ServerView {
             Event::VoteConfirm { .. } | Event::AppendConfirm { .. } => self.answered = Some(at),
             Event::CoordFail { .. } => {
                 self.timeout = Some(at);
-                self.last_leader_contact = None;
+                self.heard_leader_term = None;
             }
-            Event::Recv { kind: Kind::AppendRequest | Kind::InstallRequest, term, .. }
-                if self
-                    .last_leader_contact
-                    .is_none_or(|(contact_term, _)| contact_term <= term) =>
-            {
-                self.last_leader_contact = Some((term, at));
+            Event::Recv { kind: Kind::AppendRequest | Kind::InstallRequest, term, .. } => {
+                self.heard_leader_term = self.heard_leader_term.max(Some(term));
             }
             Event::Apply { index, .. }
             | Event::SnapshotInstalled { index, .. }
@@ -132,7 +134,7 @@ impl ServerView {
             Event::CoordFail { .. } => Some(Trigger::Timeout),
             Event::ServerStart { .. } | Event::SnapshotTaken { .. } => Some(Trigger::Other),
             _ => match (record.state, self.state) {
-                (Some(new), Some((old, _))) if new != old => Some(Trigger::Other),
+                (Some(state), Some(previous)) if state != previous.state => Some(Trigger::Other),
                 _ => None,
             },
         };
@@ -142,10 +144,10 @@ impl ServerView {
         }
 
         if let Some(state) = record.state {
-            if self.state.is_some_and(|(old, _)| old.voted_for != state.voted_for) {
+            if self.state.is_some_and(|previous| previous.state.voted_for != state.voted_for) {
                 self.vote_changed = Some(record.at);
             }
-            self.state = Some((state, record.at));
+            self.state = Some(RecordedState { state, at: record.at });
             self.synced = false;
         }
 

@@ -52,18 +52,9 @@ pub struct Entry {
 #[derive(Clone, Debug)]
 pub enum EntryKind {
     /// A client's operation. `earlier` is set if it is a write that had already been executed.
-    Operation {
-        op: Op,
-        call: KvCall,
-        outcome: KvOutcome,
-        earlier: Option<Execution>,
-    },
-    Command {
-        from: Node,
-        config: u64,
-        step: String,
-        reply: String,
-    },
+    Operation { op: Op, call: KvCall, outcome: KvOutcome, earlier: Option<Execution> },
+    /// A step in moving a shard, sent for the configuration with the number `config`.
+    Command { from: Node, config: u64, step: String, reply: String },
 }
 
 /// What a group has of a shard before and after the current record. The two may be equal.
@@ -103,13 +94,14 @@ pub struct Shards {
     groups: SortedMap<GroupId, Group>,
     group_of: PerServer<Option<GroupId>>,
     entries: PerServer<Option<Entry>>,
-    /// The last snapshot that each server restored.
+    /// The index of the last snapshot that each server restored, and its ShardsRestored record.
     restores: PerServer<Option<(Index, Stamp)>>,
-    /// Never iterated.
+    /// The first execution of each write. This map is never iterated.
     executions: FxHashMap<Op, Execution>,
     pub layout: Option<StoredLayout>,
     /// The layout that `layout` replaced.
     pub previous: Option<StoredLayout>,
+    /// What the current record did to the shards of its group.
     pub transitions: Vec<Transition>,
 }
 
@@ -166,19 +158,20 @@ impl Shards {
                 };
                 self.begin_entry(server, group, *index, kind);
             }
-            Event::ShardState { index, shard, holding }
-                if self
-                    .entry(record)
-                    .is_some_and(|entry| entry.is_first && entry.index == *index) =>
-            {
-                self.add_version(group, *shard, *index, *holding, at);
+            Event::ShardState { index, shard, holding } => {
+                if let Some(entry) = self.entry(record)
+                    && entry.is_first
+                    && entry.index == *index
+                {
+                    self.add_version(group, *shard, *index, *holding, at);
+                }
             }
             Event::ShardsRestored { index, shards } => {
                 *self.entries.get_mut(server) = None;
                 *self.restores.get_mut(server) = if *index > 0 { Some((*index, at)) } else { None };
                 // Index 0 is a start without a snapshot. The group's first one defines its initial
                 // shards.
-                if *index == 0 && self.latest(group, 0).is_none() {
+                if *index == 0 && !self.has_started(group) {
                     for shard in 0..SHARDS {
                         self.add_version(group, shard, 0, find(shards, shard), at);
                     }
@@ -217,13 +210,11 @@ impl Shards {
 
         let before = versions.last().copied();
         if before.is_none_or(|before| before.holding != holding) {
-            let same_status = before.filter(|before| before.holding.status == holding.status);
-            versions.push(Version {
-                index,
-                holding,
-                at,
-                since: same_status.map_or(at, |before| before.since),
-            });
+            let since = match before {
+                Some(before) if before.holding.status == holding.status => before.since,
+                _ => at,
+            };
+            versions.push(Version { index, holding, at, since });
         }
 
         self.transitions.push(Transition { group, shard, before, after: holding });
@@ -232,7 +223,8 @@ impl Shards {
     /// Returns the server that wrote this record and its group, if it belongs to one.
     pub fn member(&self, record: &Record) -> Option<(Server, GroupId)> {
         let server = record.server()?;
-        Some((server, (*self.group_of.get(server)?)?))
+        let group = self.group_of.get(server).copied().flatten()?;
+        Some((server, group))
     }
 
     /// Returns the group that this record is about. A fault belongs to the group of the affected
@@ -265,6 +257,12 @@ impl Shards {
     pub fn as_of(&self, group: GroupId, shard: Shard, index: Index) -> Option<Version> {
         let versions = self.groups.get(&group)?.versions.get(shard)?;
         versions[..versions.partition_point(|version| version.index <= index)].last().copied()
+    }
+
+    /// Whether the trace shows which shards a group started with.
+    pub(crate) fn has_started(&self, group: GroupId) -> bool {
+        // The start adds a version of every shard, so it is enough to look at one.
+        self.latest(group, 0).is_some()
     }
 
     /// Returns what a group has of a shard now.

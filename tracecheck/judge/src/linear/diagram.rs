@@ -19,6 +19,8 @@ const MAX_ROWS: usize = 40;
 const MIN_BAR_WIDTH: usize = 20;
 /// The maximum width of the bars.
 const MAX_BAR_WIDTH: usize = 60;
+/// The maximum distance between two consecutive invocations or returns in the bars.
+const MAX_CELLS_PER_EVENT: usize = 4;
 /// The width that the call and the result together get even if the lines become too long.
 const MIN_TEXT_WIDTH: usize = 16;
 /// The maximum number of operations or values that a sentence lists.
@@ -30,29 +32,30 @@ const GAP: &str = "  ";
 struct Columns<T> {
     client: T,
     call: T,
-    answer: T,
+    result: T,
     lines: T,
 }
 
 impl Columns<String> {
     fn new(operation: &Operation) -> Self {
-        let answer = match &operation.outcome {
+        let result = match &operation.outcome {
             KvOutcome::Value { value } => quote(value),
             other => other.to_string(),
         };
+        // A line number of 0 means that there is no such line.
         let lines = match (operation.invoked_at, operation.returned_at) {
             (0, _) => String::new(),
             (from, 0) => format!("line {from}"),
             (from, to) => format!("lines {from}-{to}"),
         };
         let client = format!("c{}", operation.client);
-        Columns { client, call: format_call(&operation.call), answer, lines }
+        Columns { client, call: format_call(&operation.call), result, lines }
     }
 }
 
 impl<T> Columns<T> {
     fn all(&self) -> [&T; 4] {
-        [&self.client, &self.call, &self.answer, &self.lines]
+        [&self.client, &self.call, &self.result, &self.lines]
     }
 }
 
@@ -67,11 +70,11 @@ struct Row<'a> {
 /// Divides a line of `width` cells. Returns the widths of the text columns, and that of the bars.
 fn layout(rows: &[Row<'_>], width: usize) -> (Columns<usize>, usize) {
     // Start with the widest cell of each column. Empty columns take no space.
-    let mut widths = Columns { client: 0, call: 0, answer: 0, lines: 0 };
+    let mut widths = Columns { client: 0, call: 0, result: 0, lines: 0 };
     for row in rows {
         widths.client = widths.client.max(cells::width(&row.cells.client));
         widths.call = widths.call.max(cells::width(&row.cells.call));
-        widths.answer = widths.answer.max(cells::width(&row.cells.answer));
+        widths.result = widths.result.max(cells::width(&row.cells.result));
         widths.lines = widths.lines.max(cells::width(&row.cells.lines));
     }
     let column_count = widths.all().into_iter().filter(|width| **width > 0).count();
@@ -80,10 +83,10 @@ fn layout(rows: &[Row<'_>], width: usize) -> (Columns<usize>, usize) {
     // If the lines are too long, the call and the result share the space left by the other columns.
     // The result may take a third of it, or whatever the call does not need.
     let available = width.saturating_sub(fixed + MIN_BAR_WIDTH).max(MIN_TEXT_WIDTH);
-    widths.answer = widths.answer.min((available / 3).max(available.saturating_sub(widths.call)));
-    widths.call = widths.call.min(available.saturating_sub(widths.answer));
+    widths.result = widths.result.min((available / 3).max(available.saturating_sub(widths.call)));
+    widths.call = widths.call.min(available.saturating_sub(widths.result));
 
-    let bar_width = width.saturating_sub(fixed + widths.call + widths.answer);
+    let bar_width = width.saturating_sub(fixed + widths.call + widths.result);
     (widths, bar_width.clamp(MIN_BAR_WIDTH, MAX_BAR_WIDTH))
 }
 
@@ -170,8 +173,8 @@ impl Explanation {
             out.add_item("     ", &format!("({hidden} operations)"));
         }
         for (number, index) in (1..).zip(&self.order).skip(hidden) {
-            let Columns { client, call, answer, .. } = Columns::new(&self.operations[*index]);
-            out.add_item(&format!("{number:>3}. "), &format!("{client} {call}: {answer}"));
+            let Columns { client, call, result, .. } = Columns::new(&self.operations[*index]);
+            out.add_item(&format!("{number:>3}. "), &format!("{client} {call}: {result}"));
         }
 
         // If only one operation does not fit, say which results would have.
@@ -221,17 +224,19 @@ impl Scale {
         let mut times = Vec::new();
         for row in rows {
             times.push(row.operation.invoked);
-            times.extend(row.operation.returned);
+            if let Some(returned) = row.operation.returned {
+                times.push(returned);
+            }
         }
         Scale { times: distinct(times), width: available }
     }
 
     fn column(&self, time: u64) -> usize {
-        let column = self.times.partition_point(|other| *other < time);
-        let last = self.times.len().saturating_sub(1).max(1);
+        let rank = self.times.partition_point(|other| *other < time);
+        let last_rank = self.times.len().saturating_sub(1).max(1);
         // Short bars are enough when there are only a few operations.
-        let available = self.width.min(last * 4 + 1);
-        column * (available - 1) / last
+        let available = self.width.min(last_rank * MAX_CELLS_PER_EVENT + 1);
+        rank * (available - 1) / last_rank
     }
 
     /// Draws an operation's interval. If its outcome is unknown, the bar is an arrow to the end.

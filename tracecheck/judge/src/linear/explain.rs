@@ -1,7 +1,7 @@
 //! Explains why a history is not linearizable: a few operations, the closest valid order, and one
 //! sentence.
 //!
-//! The `Shrinker` first reduces the key's operations to a small *conflicting set* (`core`), whose
+//! The `Shrinker` first reduces the key's operations to a small *conflicting set*, whose
 //! *needed* operations have no valid order even if the outcomes of the other writes are
 //! *forgotten*. In a long history it also drops everything before a *cutoff*. The *closest order*
 //! is a valid order of that set without, ideally, one operation, which is then the one to blame.
@@ -64,24 +64,24 @@ pub(super) fn explain(
 ) -> Explanation {
     // Find a small conflicting set, and the order that comes closest to satisfying it.
     let mut shrinker = Shrinker::new(history, on_key, steps);
-    let core = shrinker.shrink(suspects);
-    let closest = if steps > 0 && core.needed.len() <= MAX_NEEDED {
-        closest_order(history, &shrinker, &core)
+    let conflict = shrinker.shrink(suspects);
+    let closest = if steps > 0 && conflict.needed.len() <= MAX_NEEDED {
+        closest_order(history, &shrinker, &conflict)
     } else {
         ClosestOrder::default()
     };
 
     // Choose the operations to show, and sort them by invocation.
-    let mut shown = select_shown(history, on_key, &core, &closest.order);
-    let get = |index: &u32| history.get(*index as usize);
-    let is_hidden = |index: &&u32| shown.binary_search(index).is_err();
-    let hidden: Vec<Operation> = core.forgotten.iter().filter(is_hidden).filter_map(get).collect();
+    let mut shown = select_shown(history, on_key, &conflict, &closest.order);
+    let mut hidden_indexes = conflict.forgotten.clone();
+    hidden_indexes.retain(|index| shown.binary_search(index).is_err());
+    let hidden = operations_at(history, &hidden_indexes);
     let invoked_at = |index: u32| history.operations[index as usize].invoked;
     sort_indexes(&mut shown, &|left, right| invoked_at(left).cmp(&invoked_at(right)));
 
     // From here on, refer to operations by their positions among those shown.
-    let operations: Vec<Operation> = shown.iter().filter_map(get).collect();
-    let sorted_needed = distinct(core.needed.clone());
+    let operations = operations_at(history, &shown);
+    let sorted_needed = distinct(conflict.needed.clone());
     let needed: Vec<bool> =
         shown.iter().map(|index| sorted_needed.binary_search(index).is_ok()).collect();
     let order = positions_in(&shown, &closest.order);
@@ -90,7 +90,7 @@ pub(super) fn explain(
     // If only one operation does not fit, find the results with which it would.
     let could_find = match left_out[..] {
         [target] if hidden.is_empty() => observable_values(history, &shrinker, &operations, target),
-        [target] => searched_values(history, &mut shrinker, &core, &operations[target]),
+        [target] => searched_values(history, &mut shrinker, &conflict, &operations[target]),
         _ => Vec::new(),
     };
 
@@ -107,7 +107,7 @@ pub(super) fn explain(
         key: history.key(key).to_owned(),
         sentence: summarize(&case),
         numbers: shown.iter().map(|index| *index as usize).collect(),
-        minimal: core.minimal,
+        minimal: conflict.minimal,
         others: hidden.len(),
         is_last_part: shrinker.cutoff > 0,
         order,
@@ -120,19 +120,30 @@ pub(super) fn explain(
 
 /// Returns the operations to show, sorted by index: the conflicting set, those in the closest
 /// order, and the other relevant writes if they are few.
-fn select_shown(history: &History, on_key: &[u32], core: &ConflictSet, order: &[u32]) -> Vec<u32> {
-    let mut shown: Vec<u32> = core.needed.iter().chain(order).copied().collect();
-    if core.forgotten.len() <= MAX_WRITES {
-        shown.extend(&core.forgotten);
+fn select_shown(
+    history: &History,
+    on_key: &[u32],
+    conflict: &ConflictSet,
+    order: &[u32],
+) -> Vec<u32> {
+    let mut shown: Vec<u32> = conflict.needed.iter().chain(order).copied().collect();
+    if conflict.forgotten.len() <= MAX_WRITES {
+        shown.extend(&conflict.forgotten);
     }
     let mut shown = distinct(shown);
 
     // A single read explains little, so add the write whose value it returned too early.
-    if shown.len() == 1 {
-        shown.extend(find_late_write(history, on_key, &core.needed));
+    if shown.len() == 1
+        && let Some(write) = find_late_write(history, on_key, &conflict.needed)
+    {
+        shown.push(write);
         shown = distinct(shown);
     }
     shown
+}
+
+fn operations_at(history: &History, indexes: &[u32]) -> Vec<Operation> {
+    indexes.iter().filter_map(|index| history.get(*index as usize)).collect()
 }
 
 fn positions_in(shown: &[u32], indexes: &[u32]) -> Vec<usize> {
@@ -169,17 +180,17 @@ fn observable_values(
 fn searched_values(
     history: &History,
     shrinker: &mut Shrinker<'_>,
-    core: &ConflictSet,
+    conflict: &ConflictSet,
     target: &Operation,
 ) -> Vec<String> {
-    let last = core.prefix.last().map_or(0, |last| *last as usize);
+    let last = conflict.prefix.last().map_or(0, |last| *last as usize);
     if shrinker.cutoff > 0 || history.get(last).as_ref() != Some(target) {
         return Vec::new();
     }
 
-    let numbers = shrinker.valid_results(&core.prefix);
+    let value_ids = shrinker.valid_results(&conflict.prefix);
     let mut values: Vec<String> =
-        numbers.iter().map(|number| history.value(*number).to_owned()).collect();
+        value_ids.iter().map(|id| history.value(*id).to_owned()).collect();
     values.sort_unstable();
     values
 }
@@ -199,24 +210,29 @@ struct ClosestOrder {
 }
 
 /// Finds an order that omits as little as possible, ideally one operation.
-fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet) -> ClosestOrder {
-    let first_values = shrinker.initial_values();
+fn closest_order(
+    history: &History,
+    shrinker: &Shrinker<'_>,
+    conflict: &ConflictSet,
+) -> ClosestOrder {
+    let initial_values = shrinker.initial_values();
 
     // Try the latest reads first, because a bad read is a more likely culprit than a bad write.
-    let mut candidates = core.needed.clone();
+    let mut candidates = conflict.needed.clone();
     candidates.reverse();
     let is_write =
         |index: u32| history.get(index as usize).is_some_and(|operation| !observes(&operation));
     sort_indexes(&mut candidates, &|left, right| is_write(left).cmp(&is_write(right)));
 
-    // If possible, the order should include the outcomes of all writes that are shown.
+    // If possible, the order should include the outcomes of all writes that are shown. So try
+    // with those writes first, and then without them.
     let listed_writes: &[u32] =
-        if core.forgotten.len() <= MAX_WRITES { &core.forgotten } else { &[] };
+        if conflict.forgotten.len() <= MAX_WRITES { &conflict.forgotten } else { &[] };
     for extra_writes in [listed_writes, &[]] {
         for &left_out in candidates.iter().take(MAX_CANDIDATES) {
-            let mut rest = [&core.needed, extra_writes].concat();
+            let mut rest = [&conflict.needed, extra_writes].concat();
             rest.retain(|index| *index != left_out);
-            if let Ok(mut order) = find_order(shrinker, &first_values, &rest) {
+            if let Attempt::Complete(mut order) = find_order(shrinker, &initial_values, &rest) {
                 order.retain(|index| *index != left_out);
                 return ClosestOrder { order, left_out: vec![left_out] };
             }
@@ -224,40 +240,41 @@ fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet)
     }
 
     // No single operation is to blame, so show how far the search gets with all of them.
-    let (Ok(order) | Err(order)) = find_order(shrinker, &first_values, &core.needed);
-    let left_out = core.needed.iter().copied().filter(|index| !order.contains(index)).collect();
+    let (Attempt::Complete(order) | Attempt::Partial(order)) =
+        find_order(shrinker, &initial_values, &conflict.needed);
+    let left_out = conflict.needed.iter().copied().filter(|index| !order.contains(index)).collect();
     ClosestOrder { order, left_out }
 }
 
-/// Orders these operations, starting with any of the values that the key may have had. If there is
-/// no valid order, the error contains the partial order for the first value.
-fn find_order(
-    shrinker: &Shrinker<'_>,
-    first_values: &[Option<u32>],
-    subset: &[u32],
-) -> Result<Vec<u32>, Vec<u32>> {
-    for first in first_values.iter().rev() {
-        if let Ok(order) = find_order_from(shrinker, *first, subset) {
-            return Ok(order);
-        }
-    }
-    find_order_from(shrinker, first_values[0], subset)
+/// The result of a search for an order, as history indexes.
+enum Attempt {
+    Complete(Vec<u32>),
+    /// The operations up to where the search got stuck. Empty if the search was inconclusive.
+    Partial(Vec<u32>),
 }
 
-fn find_order_from(
-    shrinker: &Shrinker<'_>,
-    first: Option<u32>,
-    subset: &[u32],
-) -> Result<Vec<u32>, Vec<u32>> {
-    let problem = shrinker.problem(subset, first);
-    let numbers: Vec<u32> = problem.steps.iter().map(|step| step.index).collect();
-    let to_numbers = |order: Vec<u32>| order.iter().map(|step| numbers[*step as usize]).collect();
+/// Orders these operations, starting with any of the values that the key may have had. If there is
+/// no valid order, returns the partial order for the first value.
+fn find_order(shrinker: &Shrinker<'_>, initial_values: &[Option<u32>], subset: &[u32]) -> Attempt {
+    for initial_value in initial_values.iter().rev() {
+        if let Attempt::Complete(order) = find_order_from(shrinker, *initial_value, subset) {
+            return Attempt::Complete(order);
+        }
+    }
+    find_order_from(shrinker, initial_values[0], subset)
+}
+
+fn find_order_from(shrinker: &Shrinker<'_>, initial_value: Option<u32>, subset: &[u32]) -> Attempt {
+    // The search returns positions among the problem's steps. Convert them to history indexes.
+    let problem = shrinker.problem(subset, initial_value);
+    let indexes: Vec<u32> = problem.steps.iter().map(|step| step.index).collect();
+    let to_indexes = |order: Vec<u32>| order.iter().map(|step| indexes[*step as usize]).collect();
 
     let mut steps_left = MAX_STEPS;
     match search(problem, Strategy::Depth, &mut steps_left) {
-        Outcome::Found(Some(order)) => Ok(to_numbers(order)),
-        Outcome::NoOrder { attempt: Some(order), .. } => Err(to_numbers(order)),
-        _ => Err(Vec::new()),
+        Outcome::Found(Some(order)) => Attempt::Complete(to_indexes(order)),
+        Outcome::NoOrder { attempt: Some(order), .. } => Attempt::Partial(to_indexes(order)),
+        _ => Attempt::Partial(Vec::new()),
     }
 }
 
@@ -283,6 +300,6 @@ fn find_late_write(history: &History, operations: &[u32], needed: &[u32]) -> Opt
             }
             _ => false,
         };
-        writes_value && Some(operation.invoked) > first_needed.returned
+        writes_value && first_needed.returned.is_none_or(|returned| returned < operation.invoked)
     })
 }

@@ -85,10 +85,10 @@ pub(crate) enum OutcomeKind {
 pub(crate) struct InternedOperation {
     pub(crate) client: u64,
     pub(crate) invoked: u64,
-    /// `u64::MAX` if the operation never returned or its outcome is unknown, because it can still
-    /// take effect later.
+    /// [`NEVER_RETURNED`] if the operation never returned or its outcome is unknown, because it can
+    /// still take effect later.
     pub(crate) returned: u64,
-    /// The time at which its client received a result or gave up; `u64::MAX` if never.
+    /// The time at which its client received a result or gave up; [`NEVER_RETURNED`] if never.
     pub(crate) ended: u64,
     pub(crate) invoked_at: u64,
     pub(crate) returned_at: u64,
@@ -100,6 +100,9 @@ pub(crate) struct InternedOperation {
     pub(crate) kind: Kind,
     pub(crate) outcome_kind: OutcomeKind,
 }
+
+/// The time of a return that never happened.
+pub(crate) const NEVER_RETURNED: u64 = u64::MAX;
 
 /// The ID of the empty value.
 pub(crate) const EMPTY: u32 = 0;
@@ -114,6 +117,7 @@ pub struct History {
     pub(crate) initial: u32,
     /// The operations that have not returned, by client and the client's operation number.
     pending: FxHashMap<(u64, u64), usize>,
+    /// The latest time so far. Events that come without a time each advance it by one.
     now: u64,
 }
 
@@ -124,7 +128,10 @@ impl Interner {
     fn intern(&mut self, name: &str) -> u32 {
         let number = match self.0.get_index_of(name) {
             Some(number) => number,
-            None => self.0.insert_full(name.into()).0,
+            None => {
+                let (number, _) = self.0.insert_full(name.into());
+                number
+            }
         };
         u32::try_from(number).expect("a history has fewer than 2^32 distinct strings")
     }
@@ -189,12 +196,12 @@ impl History {
         if returned.is_some_and(|returned| returned < *invoked) {
             return Err(HistoryError::Backwards);
         }
-        let mut compact = self.compact(*client, call, *invoked, *invoked_at);
+        let mut interned = self.intern_call(*client, call, *invoked, *invoked_at);
         if let Some(returned) = returned {
-            self.set_outcome(&mut compact, outcome, *returned, *returned_at)?;
+            self.set_outcome(&mut interned, outcome, *returned, *returned_at)?;
         }
         self.now = self.now.max(*invoked).max(returned.unwrap_or(0));
-        self.operations.push(compact);
+        self.operations.push(interned);
         Ok(())
     }
 
@@ -211,11 +218,12 @@ impl History {
         at: u64,
     ) -> Result<(), HistoryError> {
         self.now += 1;
-        let compact = self.compact(client, call, self.now, at);
-        if self.pending.insert((client, op), self.operations.len()).is_some() {
+        let interned = self.intern_call(client, call, self.now, at);
+        let previous = self.pending.insert((client, op), self.operations.len());
+        if previous.is_some() {
             return Err(HistoryError::InvokedTwice { client });
         }
-        self.operations.push(compact);
+        self.operations.push(interned);
         Ok(())
     }
 
@@ -235,9 +243,9 @@ impl History {
         self.now += 1;
         let index =
             self.pending.remove(&(client, op)).ok_or(HistoryError::NotInvoked { client })?;
-        let mut compact = self.operations[index];
-        self.set_outcome(&mut compact, outcome, self.now, at)?;
-        self.operations[index] = compact;
+        let mut interned = self.operations[index];
+        self.set_outcome(&mut interned, outcome, self.now, at)?;
+        self.operations[index] = interned;
         Ok(())
     }
 
@@ -300,7 +308,8 @@ impl History {
             (OutcomeKind::Unknown, _) => KvOutcome::Unknown {},
         };
 
-        let returned = if operation.returned == u64::MAX { None } else { Some(operation.returned) };
+        let returned =
+            if operation.returned == NEVER_RETURNED { None } else { Some(operation.returned) };
         let InternedOperation { client, invoked, invoked_at, returned_at, .. } = *operation;
         Some(Operation { client, call, outcome, invoked, returned, invoked_at, returned_at })
     }
@@ -322,7 +331,13 @@ impl History {
     }
 
     /// Interns an operation that has been invoked, and has no outcome yet.
-    fn compact(&mut self, client: u64, call: &KvCall, invoked: u64, at: u64) -> InternedOperation {
+    fn intern_call(
+        &mut self,
+        client: u64,
+        call: &KvCall,
+        invoked: u64,
+        at: u64,
+    ) -> InternedOperation {
         let key = self.keys.intern(call.key());
         let mut intern = |value: &str| self.values.intern(value);
         let (kind, observed, written) = match call {
@@ -336,8 +351,8 @@ impl History {
         InternedOperation {
             client,
             invoked,
-            returned: u64::MAX,
-            ended: u64::MAX,
+            returned: NEVER_RETURNED,
+            ended: NEVER_RETURNED,
             invoked_at: at,
             returned_at: 0,
             key,
@@ -348,6 +363,7 @@ impl History {
         }
     }
 
+    /// Completes an operation at the time `now`. `at` is the location of its return.
     fn set_outcome(
         &mut self,
         operation: &mut InternedOperation,

@@ -4,10 +4,9 @@
 //! unknown outcome whose value cannot have been observed.
 //!
 //! Each remaining operation becomes a `Step`: its values are replaced by *symbols*, which are
-//! equal for values that no operation can tell apart, and its times by their ranks. A `returned`
-//! time of `u64::MAX` means that the operation never returned.
+//! equal for values that no operation can tell apart, and its times by their ranks.
 
-use super::history::{EMPTY, History, InternedOperation, Kind, OutcomeKind};
+use super::history::{EMPTY, History, InternedOperation, Kind, NEVER_RETURNED, OutcomeKind};
 use super::step::{Effect, NEVER, Step, UNOBSERVABLE};
 use super::values::Values;
 
@@ -52,7 +51,7 @@ impl<'a> Problem<'a> {
         for (index, mode) in indexes {
             let mut operation = history.operations[index as usize];
             if mode == Mode::OutcomeForgotten && operation.outcome_kind != OutcomeKind::Failed {
-                operation.returned = u64::MAX;
+                operation.returned = NEVER_RETURNED;
                 operation.outcome_kind = OutcomeKind::Unknown;
             }
             if is_relevant(&operation) {
@@ -86,7 +85,7 @@ impl<'a> Problem<'a> {
         operations.retain(|(_, operation)| {
             let is_useless = operation.kind != Kind::Append
                 && !has_failed_cas
-                && operation.returned == u64::MAX
+                && operation.returned == NEVER_RETURNED
                 && values.symbol(operation.written) == UNOBSERVABLE;
             !is_useless
         });
@@ -97,7 +96,7 @@ impl<'a> Problem<'a> {
         // A write with an unknown outcome is also irrelevant if its value was only observed before
         // the write was invoked.
         steps.retain(|step| match step.effect {
-            Effect::Write(to) | Effect::Swap(_, to) if !step.returns() && !has_failed_cas => {
+            Effect::Write(to) | Effect::Swap { to, .. } if !step.returns() && !has_failed_cas => {
                 values.observed_until(to) > step.invoked
             }
             _ => true,
@@ -128,7 +127,7 @@ fn effect(operation: &InternedOperation, values: &Values<'_>) -> Effect {
         (Kind::Cas, _) if operation.observed == operation.written => {
             Effect::Read(observed_symbol())
         }
-        (Kind::Cas, _) => Effect::Swap(observed_symbol(), written_symbol()),
+        (Kind::Cas, _) => Effect::Swap { from: observed_symbol(), to: written_symbol() },
     }
 }
 
@@ -148,7 +147,7 @@ fn steps(operations: &[(u32, InternedOperation)], values: &Values<'_>) -> Vec<St
         let effect = effect(operation, values);
         steps.push(Step { effect, invoked: 0, returned: NEVER, index: *index });
         edges.push((operation.invoked, Edge::Invocation, position));
-        if operation.returned != u64::MAX {
+        if operation.returned != NEVER_RETURNED {
             edges.push((operation.returned, Edge::Return, position));
         }
     }

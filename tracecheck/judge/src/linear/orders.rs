@@ -17,13 +17,13 @@ fn find_order(
     operations: &[KeyOperation],
     mut steps: u64,
 ) -> Option<Vec<usize>> {
-    let indexes = operations.iter().map(|operation| (operation.index, Mode::AsRecorded));
-    let problem = Problem::new(history, indexes);
+    let selected = operations.iter().map(|operation| (operation.index, Mode::AsRecorded));
+    let problem = Problem::new(history, selected);
 
     // The search returns positions among the problem's steps. Convert them to history indexes.
-    let numbers: Vec<usize> = problem.steps.iter().map(|step| step.index as usize).collect();
+    let indexes: Vec<usize> = problem.steps.iter().map(|step| step.index as usize).collect();
     let Outcome::Found(Some(order)) = search(problem, Strategy::Depth, &mut steps) else {
         return None;
     };
-    Some(order.iter().map(|step| numbers[*step as usize]).collect())
+    Some(order.iter().map(|step| indexes[*step as usize]).collect())
 }

@@ -23,6 +23,7 @@ pub(super) fn values(operations: &[&Operation], target: usize, initial: &str) ->
         return Vec::new();
     }
     let mut orders = Orders { operations, target, memo: FxHashMap::default(), values: Vec::new() };
+    // Run the search for the values that it collects. Whether any order exists does not matter.
     orders.can_complete(0, initial);
     if orders.memo.len() >= MAX_STATES { Vec::new() } else { orders.values }
 }
@@ -56,6 +57,7 @@ impl Orders<'_> {
             return false;
         }
 
+        // The order is complete once only operations remain that need not take effect at all.
         let is_required = |index: usize| index == self.target || self.end(index) != u64::MAX;
         let mut is_possible = (0..count).all(|index| is_done(index) || !is_required(index));
 

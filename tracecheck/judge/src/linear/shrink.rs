@@ -13,7 +13,7 @@
 //!
 //! An inconclusive search never counts as proof that no valid order exists.
 
-use super::history::{History, InternedOperation, Kind};
+use super::history::{History, InternedOperation, Kind, NEVER_RETURNED};
 use super::model::{Mode, Problem};
 use super::search::{Outcome, Strategy, search};
 use raftlab_types::sorted::{distinct, sort_indexes};
@@ -87,26 +87,22 @@ impl<'a> Shrinker<'a> {
     }
 
     /// Creates a problem from the operations after the cutoff, ignoring all outcomes except those
-    /// of `subset`. `first` is the key's value at the cutoff.
-    pub(super) fn problem(&self, subset: &[u32], first: Option<u32>) -> Problem<'a> {
+    /// of `subset`. `initial_value` is the key's value at the cutoff.
+    pub(super) fn problem(&self, subset: &[u32], initial_value: Option<u32>) -> Problem<'a> {
         let mut sorted = subset.to_vec();
         sorted.sort_unstable();
         let end = subset.iter().map(|index| self.operation(*index).returned).max().unwrap_or(0);
 
-        let is_relevant = |index: &&u32| {
-            let operation = self.operation(**index);
-            operation.returned > self.cutoff && operation.invoked <= end
-        };
-        let mode_of = |index: &u32| {
-            if sorted.binary_search(index).is_ok() {
-                Mode::AsRecorded
-            } else {
-                Mode::OutcomeForgotten
+        // Take the operations that overlap the time from the cutoff to the subset's last return.
+        let selected = self.all.iter().filter_map(|&index| {
+            let operation = self.operation(index);
+            if operation.returned <= self.cutoff || operation.invoked > end {
+                return None;
             }
-        };
-
-        let selected = self.all.iter().filter(is_relevant).map(|index| (*index, mode_of(index)));
-        Problem::with_initial_value(self.history, first, selected)
+            let is_in_subset = sorted.binary_search(&index).is_ok();
+            Some((index, if is_in_subset { Mode::AsRecorded } else { Mode::OutcomeForgotten }))
+        });
+        Problem::with_initial_value(self.history, initial_value, selected)
     }
 
     /// Returns the relevant values that the key may have had at the cutoff. `None` stands for all
@@ -132,17 +128,19 @@ impl<'a> Shrinker<'a> {
             self.is_inconclusive = true;
             return false;
         }
-        let first_values = self.initial_values();
-        if first_values.len() > MAX_INITIAL_VALUES {
+        let initial_values = self.initial_values();
+        if initial_values.len() > MAX_INITIAL_VALUES {
             self.is_inconclusive = true;
             return false;
         }
-        first_values.into_iter().all(|first| self.has_no_order_from(subset, first))
+        initial_values
+            .into_iter()
+            .all(|initial_value| self.has_no_order_from(subset, initial_value))
     }
 
-    /// Searches for an order that starts with the value `first`, and charges the shared budget.
-    fn has_no_order_from(&mut self, subset: &[u32], first: Option<u32>) -> bool {
-        let problem = self.problem(subset, first);
+    /// Searches for an order that starts with `initial_value`, and charges the shared budget.
+    fn has_no_order_from(&mut self, subset: &[u32], initial_value: Option<u32>) -> bool {
+        let problem = self.problem(subset, initial_value);
         let returning = problem.steps.iter().filter(|step| step.returns()).count() as u64;
         let never_returning = problem.steps.len() as u64 - returning;
 
@@ -172,14 +170,13 @@ impl<'a> Shrinker<'a> {
     /// instead. Only written values are tried. The result is empty if there are too many of them or
     /// if the key has appends.
     pub(super) fn valid_results(&mut self, prefix: &[u32]) -> Vec<u32> {
-        let operation = |index: u32| &self.history.operations[index as usize];
-        let Some(last) = prefix.last().copied().filter(|index| operation(*index).kind == Kind::Get)
-        else {
+        let Some(&last) = prefix.last() else { return Vec::new() };
+        if self.operation(last).kind != Kind::Get {
             return Vec::new();
-        };
+        }
 
         let mut values: Vec<u32> = vec![self.history.initial];
-        for operation in prefix.iter().map(|index| operation(*index)) {
+        for operation in prefix.iter().map(|index| self.operation(*index)) {
             match operation.kind {
                 Kind::Get => {}
                 Kind::Put | Kind::Delete | Kind::Cas => values.push(operation.written),
@@ -212,7 +209,7 @@ impl<'a> Shrinker<'a> {
     pub(super) fn shrink(&mut self, from: &[u32]) -> ConflictSet {
         // Start with the operations that returned, in return order.
         let mut needed = from.to_vec();
-        needed.retain(|index| self.operation(*index).returned != u64::MAX);
+        needed.retain(|index| self.operation(*index).returned != NEVER_RETURNED);
         let return_key = |index: u32| (self.operation(index).returned, index);
         sort_indexes(&mut needed, &|left, right| return_key(left).cmp(&return_key(right)));
 
@@ -303,12 +300,12 @@ impl<'a> Shrinker<'a> {
 
         let mut count = SMALL_SET_SIZE / 2;
         while count < returned.len() {
-            let (before, last) = returned.split_at(returned.len() - count);
+            let (before, after) = returned.split_at(returned.len() - count);
             self.cutoff = before.last().map_or(0, |index| self.operation(*index).returned);
             let is_after_cutoff = |index: &u32| self.operation(*index).invoked > self.cutoff;
-            let last: Vec<u32> = last.iter().copied().filter(is_after_cutoff).collect();
-            if self.has_no_order(&last) {
-                return Some(last);
+            let suffix: Vec<u32> = after.iter().copied().filter(is_after_cutoff).collect();
+            if self.has_no_order(&suffix) {
+                return Some(suffix);
             }
             count *= 2;
         }

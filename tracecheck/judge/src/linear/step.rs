@@ -19,8 +19,8 @@ pub(crate) enum Effect {
     ReadOther(Symbol),
     /// Sets this value, regardless of the previous one.
     Write(Symbol),
-    /// Observes the first value and replaces it with the second, which is different.
-    Swap(Symbol, Symbol),
+    /// Observes the value `from` and replaces it with `to`, which is different.
+    Swap { from: Symbol, to: Symbol },
     /// Appends the string with this number in the history.
     Append(u32),
 }

@@ -101,11 +101,8 @@ impl<'a> Values<'a> {
         // Create the symbols of the observed values first, so that they follow their positions.
         for position in 0..values.len() {
             let text = values.text(position);
-            let range = if has_appends {
-                values.range(0, values.len(), 0, text)
-            } else {
-                (position, position + 1)
-            };
+            let range =
+                if has_appends { values.starting_with(text) } else { position..position + 1 };
             values.prefix_symbol(range, text.len());
         }
 
@@ -153,18 +150,18 @@ impl<'a> Values<'a> {
             return UNOBSERVABLE;
         }
         let text = self.history.value(number);
-        let (from, to) = self.range(0, self.len(), 0, text);
-        if from == to {
+        let range = self.starting_with(text);
+        if range.is_empty() {
             return UNOBSERVABLE;
         }
-        *self.symbols.get(&(text.len(), from)).unwrap_or(&UNOBSERVABLE)
+        *self.symbols.get(&(text.len(), range.start)).unwrap_or(&UNOBSERVABLE)
     }
 
     /// Assigns a symbol to a value that may be written, if it can matter.
     pub(crate) fn add_written(&mut self, number: u32) {
         if self.has_appends && !self.positions.contains_key(&number) {
             let text = self.history.value(number);
-            let range = self.range(0, self.len(), 0, text);
+            let range = self.starting_with(text);
             self.prefix_symbol(range, text.len());
         }
     }
@@ -184,7 +181,7 @@ impl<'a> Values<'a> {
         }
         let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
         let text = self.history.value(number);
-        let range = self.range(from, to, length, text);
+        let range = self.continuing_with(from..to, length, text);
         let result = self.prefix_symbol(range, length + text.len());
         self.appended.insert((symbol, number), result);
         result
@@ -200,8 +197,9 @@ impl<'a> Values<'a> {
                 self.append_lengths.push(text.len());
             }
 
-            if let Effect::Read(symbol) | Effect::ReadOther(symbol) | Effect::Swap(symbol, _) =
-                step.effect
+            if let Effect::Read(symbol)
+            | Effect::ReadOther(symbol)
+            | Effect::Swap { from: symbol, .. } = step.effect
                 && let Some(position) = self.position(symbol)
             {
                 let until = &mut self.until[position as usize];
@@ -249,7 +247,7 @@ impl<'a> Values<'a> {
         match suffixes[..] {
             [] => BeforeAppend::NotAppended,
             [(start, text)] => {
-                let range = self.range(0, self.len(), 0, &value[..start]);
+                let range = self.starting_with(&value[..start]);
                 BeforeAppend::Unique { text, before: self.prefix_symbol(range, start) }
             }
             _ => BeforeAppend::Ambiguous,
@@ -289,19 +287,26 @@ impl<'a> Values<'a> {
         self.until[from as usize..to as usize].iter().copied().max().unwrap_or(0)
     }
 
-    /// Returns the subrange of the observed values `from..to` that continue with `text` after their
-    /// common prefix of `length` bytes.
-    fn range(&self, from: u32, to: u32, length: usize, text: &str) -> (u32, u32) {
+    /// Returns the positions of the observed values that start with `text`.
+    fn starting_with(&self, text: &str) -> Range<u32> {
+        self.continuing_with(0..self.len(), 0, text)
+    }
+
+    /// Returns those of the `positions` whose values continue with `text` after their common prefix
+    /// of `length` bytes.
+    fn continuing_with(&self, positions: Range<u32>, length: usize, text: &str) -> Range<u32> {
+        let Range { start: from, end: to } = positions;
         let part = &self.observed[from as usize..to as usize];
         let suffix_of = |number: &u32| &self.history.value(*number).as_bytes()[length..];
         let start = part.partition_point(|number| suffix_of(number) < text.as_bytes());
         let count =
             part[start..].partition_point(|number| suffix_of(number).starts_with(text.as_bytes()));
-        (from + start as u32, from + (start + count) as u32)
+        from + start as u32..from + (start + count) as u32
     }
 
-    /// Returns the symbol of the common prefix of these observed values.
-    fn prefix_symbol(&mut self, (from, to): (u32, u32), length: usize) -> Symbol {
+    /// Returns the symbol of the first `length` bytes that the values at these positions share.
+    fn prefix_symbol(&mut self, positions: Range<u32>, length: usize) -> Symbol {
+        let Range { start: from, end: to } = positions;
         if from == to {
             return UNOBSERVABLE;
         }

@@ -10,7 +10,7 @@
 //! A put with an unknown outcome must have happened if a get returned its value, and is then
 //! treated as never returning. Otherwise, it is treated as not having happened.
 
-use super::history::History;
+use super::history::{History, NEVER_RETURNED};
 use super::keys::{Action, KeyOperation};
 
 /// A put and the gets that returned its value.
@@ -56,18 +56,25 @@ pub(super) enum ZoneVerdict {
 /// The clusters of one key. The memory is reused for the next key.
 #[derive(Debug, Default)]
 pub(super) struct Zones {
-    /// For each value, the round in which it was assigned a cluster, and that cluster's index.
-    /// There is one round per key.
-    cluster_by_value: Vec<(u32, u32)>,
+    cluster_by_value: Vec<ClusterRef>,
+    /// Counts the keys judged so far, including the current one.
     round: u32,
     clusters: Vec<Cluster>,
     forward_zones: Vec<ForwardZone>,
 }
 
+/// The index of a value's cluster. It is valid only in the round that assigned it, which saves
+/// clearing the whole table for each key.
+#[derive(Clone, Copy, Debug, Default)]
+struct ClusterRef {
+    round: u32,
+    number: u32,
+}
+
 impl Zones {
     /// Returns the cluster of a value, creating it if the current key has none yet.
     fn cluster(&mut self, value: u32) -> &mut Cluster {
-        let (round, number) = &mut self.cluster_by_value[value as usize];
+        let ClusterRef { round, number } = &mut self.cluster_by_value[value as usize];
         if *round != self.round {
             *round = self.round;
             *number = u32::try_from(self.clusters.len()).expect("operation indexes fit in 32 bits");
@@ -85,7 +92,7 @@ impl Zones {
 
     /// Judges the operations of one key.
     pub(super) fn judge(&mut self, history: &History, operations: &[KeyOperation]) -> ZoneVerdict {
-        self.cluster_by_value.resize(history.value_count(), (0, 0));
+        self.cluster_by_value.resize(history.value_count(), ClusterRef::default());
         self.round += 1;
         self.clusters.clear();
 
@@ -167,8 +174,8 @@ impl Zones {
             let (start, end) = (cluster.last_invocation.time, cluster.first_return.time);
             let is_forward = end < start;
             // A put that never returned and whose value was never read may not have happened.
-            let is_unused =
-                cluster.get == NONE && (cluster.put == NONE || cluster.put_returned == u64::MAX);
+            let is_unused = cluster.get == NONE
+                && (cluster.put == NONE || cluster.put_returned == NEVER_RETURNED);
             if is_forward || is_unused {
                 continue;
             }

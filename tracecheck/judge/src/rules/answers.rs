@@ -6,10 +6,10 @@
 //! *Coordinator* is the service's word for Raft's leader.
 
 use super::reads::{Reads, Unmet, UnsafeRead};
-use crate::context::Context;
+use crate::context::{Context, ExecutedEntry, RecordedResponse};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
-use tracecheck_schema::{Action, Event, Index, KvOutcome, Node, Op, Record, Server, Stamp};
+use tracecheck_schema::{Action, Event, KvOutcome, Node, Op, Record, Server, Stamp};
 
 pub(crate) const K4: RuleInfo = RuleInfo {
     id: "K4",
@@ -47,7 +47,7 @@ error as success.",
 struct SafeResponses {
     reads: Reads,
     /// The responses to gets. This map is never iterated.
-    get_responses: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
+    get_responses: FxHashMap<Op, Vec<RecordedResponse>>,
     /// The first arrival at each server of each get whose client writes no trace. It takes the
     /// place of the Invoke. This map is never iterated.
     arrivals: FxHashMap<(Server, Op), Stamp>,
@@ -66,9 +66,9 @@ struct Response<'a> {
 
 /// Returns a clause that explains why no commit justifies the response, along with any commit that
 /// the server could not have known about.
-fn explain_uncommitted(cx: &Context, entries: &[(Index, u64)]) -> (String, Option<Stamp>) {
-    let commit = entries.iter().find_map(|(index, operation)| {
-        cx.commits.at(*index).find(|commit| commit.operation == *operation)
+fn explain_uncommitted(cx: &Context, entries: &[ExecutedEntry]) -> (String, Option<Stamp>) {
+    let commit = entries.iter().find_map(|entry| {
+        cx.commits.at(entry.index).find(|commit| commit.operation == entry.operation)
     });
 
     let reason = match (commit, entries.first()) {
@@ -78,7 +78,7 @@ fn explain_uncommitted(cx: &Context, entries: &[(Index, u64)]) -> (String, Optio
                 commit.server, commit.index
             )
         }
-        (None, Some((index, _))) => {
+        (None, Some(ExecutedEntry { index, .. })) => {
             format!("but no coordinator had committed the operation at index {index}")
         }
         (None, None) => {
@@ -92,9 +92,10 @@ impl Response<'_> {
     /// Whether an entry with the operation was committed and the server could have known about the
     /// commit.
     fn is_committed(&self, cx: &Context) -> bool {
-        cx.clients.entries(self.op).iter().any(|(index, operation)| {
-            let mut commits = cx.commits.at(*index).filter(|commit| commit.operation == *operation);
-            commits.any(|commit| cx.order.happens_before(commit.at, self.at))
+        cx.clients.entries(self.op).iter().any(|entry| {
+            cx.commits.at(entry.index).any(|commit| {
+                commit.operation == entry.operation && cx.order.happens_before(commit.at, self.at)
+            })
         })
     }
 
@@ -121,9 +122,15 @@ impl SafeResponses {
     /// server is only relaying it.
     fn is_relayed(&self, cx: &Context, response: &Response<'_>) -> bool {
         let responses = self.get_responses.get(&response.op).map_or(&[][..], Vec::as_slice);
-        responses.iter().any(|(at, outcome)| {
-            outcome == response.outcome && cx.order.happens_before(*at, response.at)
+        responses.iter().any(|earlier| {
+            earlier.outcome == *response.outcome && cx.order.happens_before(earlier.at, response.at)
         })
+    }
+
+    /// Remembers a response that another server may go on to relay.
+    fn allow_relaying(&mut self, response: &Response<'_>) {
+        let recorded = RecordedResponse { at: response.at, outcome: response.outcome.clone() };
+        self.get_responses.entry(response.op).or_default().push(recorded);
     }
 
     fn judge_put(&self, cx: &Context, response: &Response<'_>, tally: &mut Tally) {
@@ -150,15 +157,12 @@ impl SafeResponses {
         let failure = if is_safe {
             None
         } else {
-            self.reads.judge(cx, response.server, invoked_at, response.at)
+            self.reads.check_get(cx, response.server, invoked_at, response.at)
         };
 
         match failure {
             None => {
-                self.get_responses
-                    .entry(response.op)
-                    .or_default()
-                    .push((response.at, response.outcome.clone()));
+                self.allow_relaying(response);
                 tally.met();
             }
             Some(UnsafeRead::Undecided(reason)) => tally.unknown(|| reason),
@@ -196,9 +200,8 @@ impl Rule for SafeResponses {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
         let at = record.at;
-        let (op, outcome, is_get) = match &record.event {
-            Event::PutResult { op, outcome } => (*op, outcome, false),
-            Event::GetResult { op, outcome } => (*op, outcome, true),
+        let (op, outcome) = match &record.event {
+            Event::PutResult { op, outcome } | Event::GetResult { op, outcome } => (*op, outcome),
             Event::GetRecvd { op } | Event::GetFwdRecvd { op, .. } => {
                 if cx.is_untraced_client(Node::Client(op.client_id)) {
                     self.arrivals.entry((server, *op)).or_insert(at);
@@ -215,16 +218,16 @@ impl Rule for SafeResponses {
         };
 
         // Without Raft there are no commits. K5 judges what an unreplicated service executes.
-        let replicated = cx.server(server).is_some_and(|view| view.state.is_some());
-        if !outcome.is_ok() || !replicated {
+        let runs_raft = cx.state(server).is_some();
+        if !outcome.is_ok() || !runs_raft {
             return;
         }
 
         let response = Response { server, at, op, outcome };
         if !cx.is_judged(server) {
-            // Trust a scripted server's response, which another server may go on to relay.
-            self.get_responses.entry(op).or_default().push((at, outcome.clone()));
-        } else if !is_get {
+            // Trust a scripted server's response.
+            self.allow_relaying(&response);
+        } else if let Event::PutResult { .. } = record.event {
             self.judge_put(cx, &response, tally);
         } else if let Some(invocation) = cx.clients.invocation(op) {
             self.judge_get(cx, &response, invocation.at, tally);

@@ -55,7 +55,7 @@ impl Rule for ClientStarts {
     fn observe(&mut self, _: &Context, record: &Record, tally: &mut Tally) {
         let node = record.at.node;
         let at = record.at;
-        let starts = match record.event {
+        let is_start = match record.event {
             Event::KvslibStart { client_id } if node != Node::Client(client_id) => {
                 return tally.fail(wrong_client_failure(record, client_id));
             }
@@ -68,29 +68,32 @@ impl Rule for ClientStarts {
         }
 
         // KvslibStart must be the first record, and the first record must be KvslibStart.
-        let first = *self.first_records.get_or_insert_with(node, || at);
-        let is_first = first == at;
-        if starts && is_first {
+        let first_record = *self.first_records.get_or_insert_with(node, || at);
+        let is_first = first_record == at;
+        if is_start && is_first {
             return tally.met();
         }
-        if !starts && !is_first {
+        if !is_start && !is_first {
             return;
         }
 
-        if first.seq > 1 || first.inc > 1 {
+        // The two disagree. That proves nothing if the trace lacks the client's first records.
+        if first_record.seq > 1 || first_record.inc > 1 {
             tally.unknown(|| {
                 format!(
                     "the first records of {node} are missing, possibly including its KvslibStart"
                 )
             });
-        } else if starts {
+        } else if is_start {
             let failure = Failure::new(
                 format!("{node} recorded KvslibStart twice."),
                 format!(
                     "{node} should have recorded it only once. A new client needs a new number."
                 ),
             );
-            tally.fail(failure.shown_by(first, "its first record").shown_by(at, "starts again"));
+            tally.fail(
+                failure.shown_by(first_record, "its first record").shown_by(at, "starts again"),
+            );
         } else {
             let action = record.event.action().name();
             let failure = Failure::new(
@@ -134,7 +137,7 @@ impl Rule for ClientStops {
     fn observe(&mut self, _: &Context, record: &Record, tally: &mut Tally) {
         let node = record.at.node;
         let at = record.at;
-        let stops = match record.event {
+        let is_stop = match record.event {
             Event::KvslibStop { client_id } if node != Node::Client(client_id) => {
                 return tally.fail(wrong_client_failure(record, client_id));
             }
@@ -150,8 +153,8 @@ impl Rule for ClientStops {
         let client =
             self.clients.get_or_insert_with(node, || Client { last_record: at, stopped: None });
         client.last_record = at;
-        let Some(first) = client.stopped else {
-            if stops {
+        let Some(stopped_at) = client.stopped else {
+            if is_stop {
                 client.stopped = Some(at);
                 tally.met();
             }
@@ -159,14 +162,14 @@ impl Rule for ClientStops {
         };
 
         let action = record.event.action().name();
-        let message = if stops {
+        let message = if is_stop {
             format!("{node} recorded KvslibStop twice.")
         } else {
             format!("{node} recorded {action} after KvslibStop.")
         };
         let expected =
             format!("{node} should have recorded KvslibStop last, after finishing all its work.");
-        let failure = Failure::new(message, expected).shown_by(first, "stopped");
+        let failure = Failure::new(message, expected).shown_by(stopped_at, "stopped");
         tally.fail(failure.shown_by(at, "recorded after the stop"));
     }
 

@@ -5,7 +5,7 @@
 //! server's disk held at its start or its last sync. It applies only to runs in which a crash can
 //! lose unsynced writes.
 
-use crate::context::{Context, DiskState, Replica, Write};
+use crate::context::{Context, DiskState, Inbox, Replica, TermAndVote, Write};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::message_name;
 use raftlab_types::sorted::SortedMap;
@@ -35,15 +35,15 @@ same requirements as acknowledging the entries it covers.",
 
 #[derive(Default)]
 struct SyncBeforeSend {
-    /// The snapshot index of each chunk that has been received but not yet answered, keyed by
-    /// server, incarnation and leader. Replies are sent in the order the chunks arrived.
-    chunks: SortedMap<(Server, u32, Server), VecDeque<Index>>,
+    /// The snapshot index of each chunk that has been received but not yet answered. Replies are
+    /// sent in the order the chunks arrived.
+    chunks: SortedMap<Inbox, VecDeque<Index>>,
 }
 
 /// Data that a message depends on but that is not on disk yet.
 struct UnsyncedData {
     /// What the server did, as a clause without a subject.
-    text: String,
+    action: String,
     /// The data that should have been on disk.
     required: String,
     /// The write containing that data, if the server has issued one.
@@ -86,14 +86,14 @@ impl Outgoing<'_> {
     fn unsynced_term(&self) -> UnsyncedData {
         let term = self.term;
         UnsyncedData {
-            text: format!(
+            action: format!(
                 "sent {} in term {term} while its disk still had term {}",
                 message_name(self.kind),
                 self.disk.term
             ),
             required: format!("term {term}"),
             write: self.pending_write(
-                |write| matches!(write, Write::Vote((written, _)) if *written >= term),
+                |write| matches!(write, Write::Vote(written) if written.term >= term),
             ),
         }
     }
@@ -110,7 +110,7 @@ impl Outgoing<'_> {
             return None;
         }
 
-        let text = if self.kind == Kind::VoteRequest {
+        let action = if self.kind == Kind::VoteRequest {
             format!("requested votes in term {term} before its vote for itself was on disk")
         } else if let Some(other) = self.disk.voted_for {
             format!(
@@ -120,10 +120,11 @@ impl Outgoing<'_> {
         } else {
             format!("sent its vote for {candidate} in term {term} before that vote was on disk")
         };
+        let vote = Write::Vote(TermAndVote { term, voted_for: Some(candidate) });
         Some(UnsyncedData {
-            text,
+            action,
             required: format!("the vote for {candidate} in term {term}"),
-            write: self.pending_write(|write| *write == Write::Vote((term, Some(candidate)))),
+            write: self.pending_write(|write| *write == vote),
         })
     }
 
@@ -134,7 +135,7 @@ impl Outgoing<'_> {
             return None;
         }
         Some(UnsyncedData {
-            text: format!(
+            action: format!(
                 "acknowledged the snapshot up to entry {upto} while its disk had entries only up \
                  to {}",
                 self.disk.last_index
@@ -152,7 +153,7 @@ impl Outgoing<'_> {
         }
         if self.disk.last_index < matched {
             return Some(UnsyncedData {
-                text: format!(
+                action: format!(
                     "acknowledged entries up to {matched} while its disk had entries only up to {}",
                     self.disk.last_index
                 ),
@@ -170,7 +171,7 @@ impl Outgoing<'_> {
             return None;
         }
         Some(UnsyncedData {
-            text: format!(
+            action: format!(
                 "acknowledged entries up to {matched} while entry {matched} on its disk had term \
                  {durable_term}"
             ),
@@ -196,9 +197,9 @@ impl Outgoing<'_> {
     /// current step.
     fn failure(&self, data: UnsyncedData, answered: Option<Stamp>) -> Failure {
         let server = self.server;
-        let UnsyncedData { text, required, write } = data;
+        let UnsyncedData { action, required, write } = data;
         let failure = |expected: String| {
-            Failure::new(format!("{server} {text}."), expected)
+            Failure::new(format!("{server} {action}."), expected)
                 .shown_by(self.disk.at, "the last known state of its disk")
         };
 
@@ -232,11 +233,11 @@ impl SyncBeforeSend {
                 says: Some(Says::Chunk { upto, .. }),
                 ..
             } => {
-                self.chunks.get_or_default((server, record.at.inc, from)).push_back(upto);
+                self.chunks.get_or_default(Inbox::new(server, record, from)).push_back(upto);
                 None
             }
             Event::Send { kind: Kind::InstallReply, to, says, .. } => {
-                let upto = self.chunks.get_mut(&(server, record.at.inc, to))?.pop_front();
+                let upto = self.chunks.get_mut(&Inbox::new(server, record, to))?.pop_front();
                 if says == Some(Says::Installed) { upto } else { None }
             }
             _ => None,

@@ -121,7 +121,10 @@ impl Progress {
         operation: u64,
     ) -> Option<Failure> {
         // A server that records no state runs no Raft, so its service may execute anything.
-        cx.server(server)?.state?;
+        let runs_raft = cx.state(server).is_some();
+        if !runs_raft {
+            return None;
+        }
 
         let Some(next) = self.pending.front().copied().filter(|next| next.index <= index) else {
             // The matching Apply may have been dropped from the queue.
@@ -200,11 +203,11 @@ impl Execution<'_> {
     fn check_result(&self, entry: &Entry, replay: &Replay) -> Option<Failure> {
         let Execution { server, index, op, call, outcome, restored, .. } = *self;
 
-        let (actual, expected) = match &entry.answer {
-            answer if answer.accepts(outcome) => return None,
+        let (actual, expected) = match &entry.expected {
+            expected if expected.accepts(outcome) => return None,
             ExpectedOutcome::Any => return None,
             ExpectedOutcome::Exactly(expected) => contrast(outcome, expected),
-            ExpectedOutcome::Either(stored, current) => {
+            ExpectedOutcome::Either { stored, current } => {
                 let (actual, mut expected) = contrast(outcome, stored);
                 let (_, alternative) = contrast(outcome, current);
                 if alternative != expected {
@@ -215,8 +218,8 @@ impl Execution<'_> {
         };
 
         // A retried write must return its first result.
-        if entry.first != index && !call.is_get() {
-            return Some(self.wrong_retry_result(entry.first, &actual, &expected, replay));
+        if entry.first_index != index && !call.is_get() {
+            return Some(self.wrong_retry_result(entry.first_index, &actual, &expected, replay));
         }
 
         // Blame an earlier write if executing it twice explains the result.
@@ -240,10 +243,10 @@ impl Execution<'_> {
         Some(failure.with_data_loss(reveals_state))
     }
 
-    /// Describes a retried write whose result differs from that of its `first` entry.
+    /// Describes a retried write whose result differs from that of its first entry.
     fn wrong_retry_result(
         &self,
-        first: Index,
+        first_index: Index,
         actual: &str,
         expected: &str,
         replay: &Replay,
@@ -252,7 +255,7 @@ impl Execution<'_> {
         let call = format_call(self.call);
 
         // Mention a snapshot between the two entries: it may have lost the client's session.
-        let restored = self.restored.filter(|restore| (first..index).contains(&restore.upto));
+        let restored = self.restored.filter(|restore| (first_index..index).contains(&restore.upto));
         let since = restored.map_or("", Restore::describe_time);
         let reason = restored.map(Restore::describe_omission).unwrap_or_default();
 
@@ -275,14 +278,15 @@ impl Execution<'_> {
 
         Failure::new(
             format!(
-                "{server} {repeat}; the first time, as entry {first}, the result was {expected}."
+                "{server} {repeat}; the first time, as entry {first_index}, the result was \
+                 {expected}."
             ),
             format!(
                 "{server} should have returned {expected} again without changing any \
                  data{reason}.{causes}"
             ),
         )
-        .shown_by_all(replay.entry(first).map(|entry| (entry.at, "executed first")))
+        .shown_by_all(replay.entry(first_index).map(|entry| (entry.at, "executed first")))
         .with_data_loss(has_effect)
     }
 }
@@ -296,16 +300,17 @@ fn repeated_write_failure(
     replay: &Replay,
     consequence: &str,
 ) -> Failure {
-    let repeated_at = write.index;
+    let repeat_index = write.index;
     let op = write.entry.op;
     let call = format_call(&write.entry.call);
 
     // Find the write's first entry. There is none if a newer operation of the client overtook it.
-    let first = replay.first_execution(op).filter(|(first, _)| *first != repeated_at);
+    let original = replay.first_execution(op).filter(|original| original.index != repeat_index);
+    let first_index = original.map(|original| original.index);
 
     // Mention a snapshot between the two entries: it may have lost the client's session.
-    let restored = match first {
-        Some((first, _)) => restored.filter(|restore| (first..repeated_at).contains(&restore.upto)),
+    let restored = match first_index {
+        Some(first) => restored.filter(|restore| (first..repeat_index).contains(&restore.upto)),
         None => None,
     };
     let since = restored.map_or("", Restore::describe_time);
@@ -313,17 +318,17 @@ fn repeated_write_failure(
 
     // Say what happened.
     let executed = if alternative.is_some() { "may have executed" } else { "executed" };
-    let mut message = match first {
-        Some((first, _)) if restored.is_some() => format!(
-            "{server} {executed} {op} (`{call}`) again{since}, as entry {repeated_at}, even though \
-             it had already been executed as entry {first}: {consequence}."
+    let mut message = match first_index {
+        Some(first) if restored.is_some() => format!(
+            "{server} {executed} {op} (`{call}`) again{since}, as entry {repeat_index}, even \
+             though it had already been executed as entry {first}: {consequence}."
         ),
-        Some((first, _)) => format!(
-            "{server} {executed} {op} (`{call}`) twice, as entries {first} and {repeated_at}: \
+        Some(first) => format!(
+            "{server} {executed} {op} (`{call}`) twice, as entries {first} and {repeat_index}: \
              {consequence}."
         ),
         None => format!(
-            "{server} {executed} {op} (`{call}`) as entry {repeated_at}, after a newer operation \
+            "{server} {executed} {op} (`{call}`) as entry {repeat_index}, after a newer operation \
              from the same client: {consequence}."
         ),
     };
@@ -332,24 +337,25 @@ fn repeated_write_failure(
     }
 
     // Say what should have happened. That depends on the client's last operation at the time.
-    let session_op = replay.entry(write.entry.first).map(|entry| entry.op);
+    let session_op = replay.entry(write.entry.first_index).map(|entry| entry.op);
     let expected = match session_op {
         Some(newer_op) if newer_op != op && restored.is_none() => format!(
-            "{server} should have changed nothing at entry {repeated_at}: it had already executed \
-             {newer_op}, a newer operation from the same client."
+            "{server} should have changed nothing at entry {repeat_index}: it had already \
+             executed {newer_op}, a newer operation from the same client."
         ),
         _ => format!(
-            "{server} should have returned the first result again at entry {repeated_at} without \
+            "{server} should have returned the first result again at entry {repeat_index} without \
              changing any data{reason}."
         ),
     };
 
     // Show both executions and, unless a snapshot is to blame, a suspect in between.
     let mut failure = Failure::new(message, expected);
-    if let Some((first, at)) = first {
-        failure = failure.shown_by(at, format!("{op} is first executed"));
+    if let Some(original) = original {
+        failure = failure.shown_by(original.entry.at, format!("{op} is first executed"));
         if restored.is_none() {
-            failure = failure.shown_by_all(find_suspect(replay, op, first + 1..repeated_at));
+            let between = original.index + 1..repeat_index;
+            failure = failure.shown_by_all(find_suspect(replay, op, between));
         }
     }
     let note = if alternative.is_some() { "may be executed again" } else { "is executed again" };
@@ -400,7 +406,7 @@ impl Executions {
             failure = failure.or_else(|| execution.check_same_operation(entry));
             if !cx.clients.is_opaque(call.key()) {
                 failure = failure.or_else(|| execution.check_result(entry, &self.replay));
-                if entry.op == op && entry.first != index && !call.is_get() {
+                if entry.op == op && entry.first_index != index && !call.is_get() {
                     note = "the repeat";
                 }
             }

@@ -7,7 +7,7 @@
 //! responses and executions until its client returns. A *refusal* is a response that says "failed",
 //! and a *coordinator* is a server that is Raft's leader.
 
-use crate::context::{Context, is_client, op_of};
+use crate::context::{Context, RecordedResponse, is_client, op_of};
 use crate::rule::Failure;
 use crate::wording::ellipsize;
 use raftlab_types::sorted::sort_short;
@@ -33,7 +33,7 @@ struct Moment {
 struct Write {
     call: KvCall,
     /// The first execution that had an effect.
-    executed: Option<(Index, Moment)>,
+    executed: Option<Execution>,
     /// The requests for this write, from the client and from forwarding servers.
     requests: Vec<SentRequest>,
     /// The servers that were the coordinator when a request for this write arrived.
@@ -41,7 +41,14 @@ struct Write {
     /// The outcomes other than success that nodes reported.
     reports: Vec<OutcomeReport>,
     /// The results that servers have sent.
-    results: Vec<(Stamp, KvOutcome)>,
+    results: Vec<RecordedResponse>,
+}
+
+/// An Executed record.
+#[derive(Clone, Copy)]
+struct Execution {
+    index: Index,
+    at: Moment,
 }
 
 /// A request for a write, from its client or from a server that forwards it.
@@ -49,15 +56,22 @@ struct SentRequest {
     from: Node,
     to: Node,
     at: Moment,
-    /// The arrival of the response, and the outcome in it if the trace shows that.
-    response: Option<(Moment, Option<KvOutcome>)>,
+    response: Option<ReceivedResponse>,
+}
+
+/// The arrival of a response.
+struct ReceivedResponse {
+    at: Moment,
+    /// `None` if the trace does not show what the response said.
+    outcome: Option<KvOutcome>,
 }
 
 impl SentRequest {
     /// Returns the arrival of the response, if it had this outcome and arrived before the report.
     fn response_with(&self, outcome: &KvOutcome, report: &OutcomeReport) -> Option<Moment> {
-        let (at, actual) = self.response.as_ref()?;
-        if *at < report.at && actual.as_ref() == Some(outcome) { Some(*at) } else { None }
+        let response = self.response.as_ref()?;
+        let is_match = response.at < report.at && response.outcome.as_ref() == Some(outcome);
+        if is_match { Some(response.at) } else { None }
     }
 }
 
@@ -76,7 +90,7 @@ impl FailedWrites {
     /// as failed.
     pub(super) fn observe(&mut self, cx: &Context, record: &Record) -> Option<Failure> {
         self.record_count += 1;
-        let reporter = record.at.node;
+        let node = record.at.node;
         let at = Moment { position: self.record_count, stamp: record.at };
         let op = op_of(&record.event)?;
 
@@ -88,9 +102,9 @@ impl FailedWrites {
         }
 
         let write = self.open_writes.get_mut(&op)?;
-        let state = reporter.server().and_then(|server| cx.server(server)?.state);
-        if state.is_some_and(|(state, _)| state.role == Role::Leader) {
-            write.coordinators.push(reporter);
+        let state = record.server().and_then(|server| cx.state(server));
+        if state.is_some_and(|state| state.role == Role::Leader) {
+            write.coordinators.push(node);
         }
 
         match &record.event {
@@ -103,7 +117,7 @@ impl FailedWrites {
                 return None;
             }
             Event::PutResult { outcome, .. } => {
-                write.results.push((record.at, outcome.clone()));
+                write.results.push(RecordedResponse { at: record.at, outcome: outcome.clone() });
                 if !outcome.is_ok() {
                     write.add_report(at, outcome);
                 }
@@ -111,11 +125,11 @@ impl FailedWrites {
             Event::Executed { index, outcome, .. } => {
                 // A cas that did not swap had no effect, so reporting it as failed is harmless.
                 if outcome.is_ok() && *outcome != (KvOutcome::Swapped { swapped: false }) {
-                    write.executed.get_or_insert((*index, at));
+                    write.executed.get_or_insert(Execution { index: *index, at });
                 }
             }
             Event::KvSend { kind: KvKind::Request | KvKind::Forward, to, .. } => {
-                write.requests.push(SentRequest { from: reporter, to: *to, at, response: None });
+                write.requests.push(SentRequest { from: node, to: *to, at, response: None });
             }
             Event::KvRecv { kind: KvKind::Reply | KvKind::ForwardReply, from, .. } => {
                 write.record_response(*from, at, record.cause);
@@ -156,71 +170,52 @@ impl Write {
         let result = self
             .results
             .iter()
-            .rfind(|(result, _)| result.node == from && sent.is_none_or(|sent| *result <= sent));
+            .rfind(|result| result.at.node == from && sent.is_none_or(|sent| result.at <= sent));
         let open_request = self.requests.iter_mut().rfind(|request| {
             request.from == at.stamp.node && request.to == from && request.response.is_none()
         });
         if let Some(request) = open_request {
-            request.response = Some((at, result.map(|(_, outcome)| outcome.clone())));
+            let outcome = result.map(|result| result.outcome.clone());
+            request.response = Some(ReceivedResponse { at, outcome });
         }
     }
 
     /// Returns a violation if the write has taken effect, and its client has reported a failure.
     fn judge(&self, op: Op) -> Option<Failure> {
-        let (index, executed) = self.executed?;
+        let execution = self.executed?;
         let returned = self.reports.iter().find(|report| is_client(report.reporter, op))?;
-        let report = self.find_culprit(returned);
-        let request = self.unresolved_request(report);
+        let blame = self.blame(self.find_culprit(returned));
 
-        // Say why the culprit could not be sure.
-        let unknown =
-            request.and_then(|request| request.response_with(&KvOutcome::Unknown {}, report));
-        let reason = match request {
-            Some(SentRequest { to, .. }) if unknown.is_some() => {
-                format!("{to} had responded that the outcome is unknown")
-            }
-            Some(SentRequest { to, .. }) => {
-                format!("it had sent a request to {to} and received no response")
-            }
-            None if report.was_coordinator => {
-                "it had proposed the operation, and the entry could still be committed later"
-                    .to_owned()
-            }
-            None => "a server had accepted the operation".to_owned(),
-        };
-
-        let refusals = request.map_or(Vec::new(), |request| self.later_refusals(request, report));
-        let remark = match refusals.len() {
-            0 => "",
-            1 => " The later refusal does not undo that attempt.",
-            _ => " The later refusals do not undo that attempt.",
-        };
-
-        let reporter = report.reporter;
+        let reporter = blame.report.reporter;
         let call = ellipsize(&self.call.to_string(), 60);
-        let executor = executed.stamp.node;
-        let executor = if executor == reporter { "it".to_owned() } else { executor.to_string() };
-        let failure = Failure::new(
-            format!(
-                "{reporter} reported that {op} (`{call}`) failed without effect, but {executor} \
-                 executed it as entry {index}."
-            ),
-            format!(
-                "{reporter} should have reported that the outcome is unknown: {reason}.{remark}"
-            ),
+        let executor = match execution.at.stamp.node {
+            node if node == reporter => "it".to_owned(),
+            node => node.to_string(),
+        };
+        let message = format!(
+            "{reporter} reported that {op} (`{call}`) failed without effect, but {executor} \
+             executed it as entry {}.",
+            execution.index
         );
+        Some(blame.add_witnesses(Failure::new(message, blame.expected()), execution))
+    }
 
-        // Show the report, the execution and the culprit's messages, in the order of the trace.
-        let mut witnesses = vec![(report.at, "\"failed\""), (executed, "executed nevertheless")];
-        witnesses.extend(request.map(|request| (request.at, "the request")));
-        witnesses.extend(unknown.map(|at| (at, "the response: \"unknown\"")));
-        if let [first, .., _] = refusals[..] {
-            witnesses.push((first, "the first later refusal"));
+    /// Collects the messages that show why a report of a failure was unjustified.
+    fn blame<'a>(&'a self, report: &'a OutcomeReport) -> Blame<'a> {
+        let Some(request) = self.unresolved_request(report) else {
+            return Blame {
+                report,
+                request: None,
+                unknown_response: None,
+                later_refusals: Vec::new(),
+            };
+        };
+        Blame {
+            report,
+            request: Some(request),
+            unknown_response: request.response_with(&KvOutcome::Unknown {}, report),
+            later_refusals: self.later_refusals(request, report),
         }
-        let note = if refusals.len() > 1 { "the last refusal" } else { "a later refusal" };
-        witnesses.extend(refusals.last().map(|at| (*at, note)));
-        sort_short(&mut witnesses);
-        Some(failure.shown_by_all(witnesses.into_iter().map(|(at, note)| (at.stamp, note))))
     }
 
     /// Chooses the report of a failure to blame. `returned` is the client's.
@@ -253,7 +248,7 @@ impl Write {
             .iter()
             .filter(|request| request.from == report.reporter && request.at < report.at);
         earlier_requests.find(|request| {
-            request.response.as_ref().is_none_or(|(at, _)| *at > report.at)
+            request.response.as_ref().is_none_or(|response| response.at > report.at)
                 || request.response_with(&KvOutcome::Unknown {}, report).is_some()
         })
     }
@@ -265,5 +260,66 @@ impl Write {
             .filter(|later| later.from == request.from && later.at > request.at)
             .filter_map(|later| later.response_with(&KvOutcome::Failed {}, report))
             .collect()
+    }
+}
+
+/// A report of a failure, and the evidence that its reporter could not have been sure.
+struct Blame<'a> {
+    report: &'a OutcomeReport,
+    /// A request of the reporter whose outcome it did not know.
+    request: Option<&'a SentRequest>,
+    /// The arrival of the response to that request, if the response said "unknown".
+    unknown_response: Option<Moment>,
+    /// The refusals of the reporter's attempts after that request.
+    later_refusals: Vec<Moment>,
+}
+
+impl Blame<'_> {
+    /// Says what the reporter should have done, and why.
+    fn expected(&self) -> String {
+        let reason = match self.request {
+            Some(SentRequest { to, .. }) if self.unknown_response.is_some() => {
+                format!("{to} had responded that the outcome is unknown")
+            }
+            Some(SentRequest { to, .. }) => {
+                format!("it had sent a request to {to} and received no response")
+            }
+            None if self.report.was_coordinator => {
+                "it had proposed the operation, and the entry could still be committed later"
+                    .to_owned()
+            }
+            None => "a server had accepted the operation".to_owned(),
+        };
+        let remark = match self.later_refusals.len() {
+            0 => "",
+            1 => " The later refusal does not undo that attempt.",
+            _ => " The later refusals do not undo that attempt.",
+        };
+
+        let reporter = self.report.reporter;
+        format!("{reporter} should have reported that the outcome is unknown: {reason}.{remark}")
+    }
+
+    /// Adds the report, the execution and the reporter's messages, in the order of the trace.
+    fn add_witnesses(&self, failure: Failure, execution: Execution) -> Failure {
+        let mut witnesses =
+            vec![(self.report.at, "\"failed\""), (execution.at, "executed nevertheless")];
+        if let Some(request) = self.request {
+            witnesses.push((request.at, "the request"));
+        }
+        if let Some(response) = self.unknown_response {
+            witnesses.push((response, "the response: \"unknown\""));
+        }
+        match self.later_refusals[..] {
+            [] => {}
+            [only] => witnesses.push((only, "a later refusal")),
+            [first, .., last] => {
+                witnesses.push((first, "the first later refusal"));
+                witnesses.push((last, "the last refusal"));
+            }
+        }
+
+        sort_short(&mut witnesses);
+        failure.shown_by_all(witnesses.into_iter().map(|(at, note)| (at.stamp, note)))
     }
 }

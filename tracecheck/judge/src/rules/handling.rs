@@ -5,7 +5,7 @@
 //! prefix Put or Get. The rule counts both for each operation and each *incarnation* (a server's
 //! life between two restarts), and reports where they disagree.
 
-use crate::context::{Context, PerServer, op_of};
+use crate::context::{Context, PerServer, RecordedResponse, op_of};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, pluralize};
 use rustc_hash::FxHashMap;
@@ -52,7 +52,7 @@ struct RequestHandling {
     servers: PerServer<Incarnation>,
     /// The distinct responses recorded for each operation since it was invoked, or since it
     /// returned. Late responses stay in the map unused. The map is never iterated.
-    responses: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
+    responses: FxHashMap<Op, Vec<RecordedResponse>>,
 }
 
 /// Returns the part of K3 that K4 relies on: every response is recorded, and recorded truthfully.
@@ -89,12 +89,15 @@ struct Requests {
 }
 
 impl OperationState {
+    /// Returns the counts of a sender's requests, which start at zero.
     fn requests(&mut self, sender: Node) -> &mut Requests {
-        let position = self.senders.iter().position(|(other, _)| *other == sender);
-        let index = position.unwrap_or(self.senders.len());
-        if position.is_none() {
-            self.senders.push((sender, Requests::default()));
-        }
+        let index = match self.senders.iter().position(|(other, _)| *other == sender) {
+            Some(index) => index,
+            None => {
+                self.senders.push((sender, Requests::default()));
+                self.senders.len() - 1
+            }
+        };
         let (_, requests) = &mut self.senders[index];
         requests
     }
@@ -105,18 +108,18 @@ impl OperationState {
 }
 
 /// A server's record about an operation.
-struct Step<'a> {
+struct OperationRecord<'a> {
     server: Server,
     op: Op,
     /// The name of the record's event.
     action: &'static str,
     /// The prefix of the names of the operation's events: `Put` or `Get`, or `Put/Get` if the
     /// trace does not show which it is.
-    name: &'static str,
+    prefix: &'static str,
     record: &'a Record,
 }
 
-/// The result of judging a [`Step`].
+/// The result of judging an [`OperationRecord`].
 enum Finding {
     /// The record has no obligation to meet.
     NotApplicable,
@@ -130,11 +133,11 @@ impl From<Option<Failure>> for Finding {
     }
 }
 
-impl Step<'_> {
+impl OperationRecord<'_> {
     /// Judges a Recvd or FwdRecvd: at least as many requests must have arrived from the sender as
     /// were recorded.
     fn check_arrival(&self, state: &mut OperationState, sender: Node) -> Option<Failure> {
-        let Step { server, op, action, .. } = self;
+        let OperationRecord { server, op, action, .. } = self;
         let requests = state.requests(sender);
         requests.recorded += 1;
         if requests.recorded <= requests.arrived {
@@ -162,22 +165,20 @@ impl Step<'_> {
 
     /// Judges an outgoing response: the request and the result must have been recorded.
     fn check_response(&self, state: &mut OperationState, to: Node) -> Option<Failure> {
-        let Step { server, op, name, .. } = self;
+        let OperationRecord { server, op, prefix, .. } = self;
         let requests = state.requests(to);
         requests.answered += 1;
         let arrival = requests.last_arrival.map(|at| (at, "the request arrives"));
 
         if requests.answered > requests.recorded {
-            let receive_suffix = if to.server().is_some() { "FwdRecvd" } else { "Recvd" };
-            let suffix = if requests.recorded == 0 { "" } else { " again" };
+            let suffix = if to.server().is_some() { "FwdRecvd" } else { "Recvd" };
+            let again = if requests.recorded == 0 { "" } else { " again" };
             let failure = Failure::new(
                 format!(
-                    "{server} responded to {to} for {op}{suffix} without recording \
-                     {name}{receive_suffix}{suffix}."
+                    "{server} responded to {to} for {op}{again} without recording \
+                     {prefix}{suffix}{again}."
                 ),
-                format!(
-                    "{server} should have recorded {name}{receive_suffix} when the request arrived."
-                ),
+                format!("{server} should have recorded {prefix}{suffix} when the request arrived."),
             );
             return Some(failure.shown_by_all(arrival));
         }
@@ -187,21 +188,21 @@ impl Step<'_> {
 
     /// Judges an outgoing response: a result must have been recorded.
     fn check_result_recorded(&self, state: &mut OperationState, to: Node) -> Option<Failure> {
-        let Step { server, op, name, .. } = self;
+        let OperationRecord { server, op, prefix, .. } = self;
         let arrival = state.requests(to).last_arrival.map(|at| (at, "the request arrives"));
         if state.has_result {
             return None;
         }
         let failure = Failure::new(
-            format!("{server} responded to {to} for {op} without recording {name}Result."),
-            format!("{server} should have recorded {name}Result before sending the response."),
+            format!("{server} responded to {to} for {op} without recording {prefix}Result."),
+            format!("{server} should have recorded {prefix}Result before sending the response."),
         );
         Some(failure.shown_by_all(arrival))
     }
 
     /// Judges a Fwd or Result: the server must have recorded the arrival of the operation.
     fn check_arrival_recorded(&self, state: &OperationState) -> Option<Failure> {
-        let Step { server, op, action, .. } = self;
+        let OperationRecord { server, op, action, .. } = self;
         if state.was_received() {
             return None;
         }
@@ -217,14 +218,14 @@ impl Step<'_> {
     /// Judges a message that forwards the operation: the server must have recorded a Fwd to that
     /// receiver.
     fn check_forward(&self, state: &OperationState, to: Node) -> Option<Failure> {
-        let Step { server, op, name, .. } = self;
+        let OperationRecord { server, op, prefix, .. } = self;
         let recorded = to.server().is_some_and(|to| state.forwarded.contains(&to));
         if recorded {
             return None;
         }
         Some(Failure::new(
-            format!("{server} forwarded {op} to {to} without recording {name}Fwd to {to}."),
-            format!("{server} should have recorded {name}Fwd before sending the message."),
+            format!("{server} forwarded {op} to {to} without recording {prefix}Fwd to {to}."),
+            format!("{server} should have recorded {prefix}Fwd before sending the message."),
         ))
     }
 }
@@ -238,8 +239,8 @@ fn is_own_operation(server: Server, op: Op) -> bool {
 
 impl RequestHandling {
     /// Updates what the server has done with the operation, and judges its record.
-    fn judge_step(&mut self, cx: &Context, step: &Step<'_>) -> Finding {
-        let Step { server, op, record, .. } = *step;
+    fn judge_record(&mut self, cx: &Context, current: &OperationRecord<'_>) -> Finding {
+        let OperationRecord { server, op, record, .. } = *current;
         let incarnation = self.servers.get_mut(server);
         if incarnation.number != record.at.inc {
             *incarnation = Incarnation { number: record.at.inc, operations: FxHashMap::default() };
@@ -258,27 +259,27 @@ impl RequestHandling {
                 if cx.is_real && is_own_operation(server, op) {
                     state.requests(client).arrived += 1;
                 }
-                step.check_arrival(state, client)
+                current.check_arrival(state, client)
             }
             Event::PutFwdRecvd { from, .. } | Event::GetFwdRecvd { from, .. } => {
-                step.check_arrival(state, from.into())
+                current.check_arrival(state, from.into())
             }
             Event::PutFwd { to, .. } | Event::GetFwd { to, .. } => {
                 if !state.forwarded.contains(&to) {
                     state.forwarded.push(to);
                 }
-                step.check_arrival_recorded(state)
+                current.check_arrival_recorded(state)
             }
             Event::PutResult { .. } | Event::GetResult { .. } => {
                 state.has_result = true;
-                step.check_arrival_recorded(state)
+                current.check_arrival_recorded(state)
             }
-            Event::KvSend { kind: KvKind::Forward, to, .. } => step.check_forward(state, to),
+            Event::KvSend { kind: KvKind::Forward, to, .. } => current.check_forward(state, to),
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, to, .. } => {
                 if self.only_results {
-                    return step.check_result_recorded(state, to).into();
+                    return current.check_result_recorded(state, to).into();
                 }
-                step.check_response(state, to)
+                current.check_response(state, to)
             }
             _ => return Finding::NotApplicable,
         };
@@ -288,9 +289,9 @@ impl RequestHandling {
 
     /// Notes a response that a server recorded.
     fn note_response(&mut self, op: Op, outcome: &KvOutcome, at: Stamp) {
-        let answers = self.responses.entry(op).or_default();
-        if answers.iter().all(|(_, other)| other != outcome) {
-            answers.push((at, outcome.clone()));
+        let responses = self.responses.entry(op).or_default();
+        if responses.iter().all(|response| response.outcome != *outcome) {
+            responses.push(RecordedResponse { at, outcome: outcome.clone() });
         }
     }
 
@@ -303,31 +304,32 @@ impl RequestHandling {
         at: Stamp,
         tally: &mut Tally,
     ) {
-        let answers = self.responses.remove(&op).unwrap_or_default();
+        let responses = self.responses.remove(&op).unwrap_or_default();
         // If no server recorded a response, the message that delivered it has already been judged.
-        // A scripted server may respond without recording anything.
-        let Some((recorded, other)) = answers.last() else { return };
+        let Some(last_response) = responses.last() else { return };
+        // Judge only successes. A scripted server may respond without recording anything.
         if !outcome.is_ok() || cx.has_scripted_server() {
             return;
         }
 
-        if answers.iter().any(|(_, answer)| answer == outcome) {
+        if responses.iter().any(|response| response.outcome == *outcome) {
             return tally.met();
         }
 
-        let (client, server) = (at.node, recorded.node);
-        let (actual, other) = contrast(outcome, other);
+        let client = at.node;
+        let server = last_response.at.node;
+        let (returned, recorded) = contrast(outcome, &last_response.outcome);
         let failure = Failure::new(
             format!(
-                "{client} returned from {op} with {actual}, but {server} had recorded {other} as \
-                 its response."
+                "{client} returned from {op} with {returned}, but {server} had recorded \
+                 {recorded} as its response."
             ),
             format!(
                 "{server} should record exactly the response that it sends, and {client} should \
                  return that response."
             ),
         );
-        let failure = failure.shown_by(*recorded, "recorded").shown_by(at, "returned");
+        let failure = failure.shown_by(last_response.at, "recorded").shown_by(at, "returned");
         tally.fail_unless_missing(cx.missing(), format_args!("a response to {op}"), failure);
     }
 }
@@ -384,15 +386,16 @@ impl Rule for RequestHandling {
         let invocation = cx.clients.invocation(op);
         let required = invocation.map(|invocation| Family::of_call(&invocation.call));
         let recorded = Family::of_event(&record.event);
-        let name = required.or(recorded).map_or("Put/Get", Family::prefix);
+        let prefix = required.or(recorded).map_or("Put/Get", Family::prefix);
         let action = record.event.action().name();
-        let mut finding = self.judge_step(cx, &Step { server, op, action, name, record });
+        let mut finding =
+            self.judge_record(cx, &OperationRecord { server, op, action, prefix, record });
 
         // An event of the wrong family takes precedence over any other finding.
         if let (Some(invocation), Some(recorded)) = (invocation, recorded)
             && required != Some(recorded)
         {
-            let expected_action = action.replacen(recorded.prefix(), name, 1);
+            let expected_action = action.replacen(recorded.prefix(), prefix, 1);
             let failure = Failure::new(
                 format!("{server} recorded {action} for {op}, which is `{}`.", invocation.call),
                 format!("{server} should have recorded {expected_action}."),

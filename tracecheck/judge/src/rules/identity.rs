@@ -43,8 +43,15 @@ request after its operation has returned; recording an event for an operation th
 
 #[derive(Default)]
 struct OperationIds {
-    /// Each client's last operation and its Invoke.
-    last: SortedMap<u32, (Op, Stamp)>,
+    /// Each client's last Invoke, by client ID.
+    last_invokes: SortedMap<u32, Invoke>,
+}
+
+/// An Invoke record.
+#[derive(Clone, Copy)]
+struct Invoke {
+    op: Op,
+    at: Stamp,
 }
 
 impl OperationIds {
@@ -60,8 +67,9 @@ impl OperationIds {
             return tally.fail(failure.shown_by(at, "another client's operation"));
         }
 
-        match self.last.insert(op.client_id, (op, at)) {
-            Some((last, invoked_at)) if last >= op => {
+        let previous = self.last_invokes.insert(op.client_id, Invoke { op, at });
+        match previous {
+            Some(Invoke { op: last, at: invoked_at }) if last >= op => {
                 let message = if last == op {
                     format!("Two operations were invoked on {node} with the same number, {op}.")
                 } else {
@@ -93,16 +101,13 @@ fn judge_client(
     let last_op = cx.clients.last_operation(client);
 
     // The context already includes the Return that is being judged.
-    let is_in_progress = |last_op: &LastOperation| {
-        last_op.op == op && last_op.returned.is_none_or(|returned| returned == at)
-    };
-    if last_op.as_ref().is_some_and(is_in_progress) {
+    if let Some(last_op) = last_op
+        && last_op.op == op
+        && last_op.returned.is_none_or(|returned| returned == at)
+    {
         return tally.met();
     }
 
-    let expected_message = |op: Op| {
-        format!("{node} should not have sent anything more for {op} after the operation returned.")
-    };
     let failure = match last_op {
         None => Failure::new(
             format!("{node} {action} {op} before any operation had been invoked on it."),
@@ -116,16 +121,19 @@ fn judge_client(
                     "{node} {action} {op}, but {last}, its last operation, had already returned."
                 )
             };
-            Failure::new(message, expected_message(last)).shown_by(returned, "returned")
+            let expected = format!(
+                "{node} should not have sent anything more for {last} after the operation returned."
+            );
+            Failure::new(message, expected).shown_by(returned, "returned")
         }
-        Some(LastOperation { op: now, invoked_at, .. }) => Failure::new(
-            format!("{node} {action} {op} while its current operation was {now}."),
+        Some(LastOperation { op: current, invoked_at, .. }) => Failure::new(
+            format!("{node} {action} {op} while its current operation was {current}."),
             format!(
-                "{node} should have used the number {now}: a retry reuses the original operation \
-                 number."
+                "{node} should have used the number {current}: a retry reuses the original \
+                 operation number."
             ),
         )
-        .shown_by(invoked_at, format!("{now} is invoked")),
+        .shown_by(invoked_at, format!("{current} is invoked")),
     };
 
     let failure = failure.shown_by(at, format!("the record for {op}"));
@@ -181,7 +189,9 @@ fn judge_reference(
         );
     };
 
-    if let Some(call) = executed.filter(|call| **call != invocation.call) {
+    if let Some(call) = executed
+        && *call != invocation.call
+    {
         let failure = Failure::new(
             format!(
                 "{node} executed {op} as `{call}`, but the client had sent `{}`.",

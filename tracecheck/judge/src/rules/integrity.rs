@@ -28,16 +28,24 @@ missing records at the end are detected as well.",
 
 struct SequenceNumbers;
 
+/// Whether any node was killed. It is enough to ask about each node's first incarnation, because
+/// later ones exist only if that one was killed.
+fn was_any_node_killed(cx: &Context) -> bool {
+    cx.order.nodes().into_iter().any(|node| cx.was_killed(Stamp { node, inc: 1, seq: 1 }))
+}
+
 impl Rule for SequenceNumbers {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let at = record.at;
-        let message = match cx.now.oddity {
+        let message = match cx.stamp_error() {
             None => return tally.met(),
             Some(StampError::Gap { after }) => {
-                let missing = if after + 2 == at.seq {
-                    format!("record {} is", after + 1)
+                let first = after + 1;
+                let last = at.seq - 1;
+                let missing = if first == last {
+                    format!("record {first} is")
                 } else {
-                    format!("records {} to {} are", after + 1, at.seq - 1)
+                    format!("records {first} to {last} are")
                 };
                 format!("In incarnation {} of {}, {missing} missing.", at.inc, at.node)
             }
@@ -78,9 +86,7 @@ impl Rule for SequenceNumbers {
             cx.records
         );
 
-        let killed =
-            cx.order.nodes().into_iter().any(|node| cx.was_killed(Stamp { node, inc: 1, seq: 1 }));
-        if declared_count > cx.records && killed {
+        if declared_count > cx.records && was_any_node_killed(cx) {
             // The killed process may not have written its last records.
             tally.unknown(|| message);
         } else {
@@ -111,8 +117,14 @@ The clients of a real cluster need not write a trace, so their requests need no 
 
 #[derive(Default)]
 struct Causes {
-    /// Records that were read before their causes, with those causes.
-    missing: Vec<(Stamp, Stamp)>,
+    /// The causes that are judged only at the end of the run.
+    unresolved: Vec<UnresolvedCause>,
+}
+
+/// A cause that had not been read when the record `at` named it.
+struct UnresolvedCause {
+    at: Stamp,
+    cause: Stamp,
 }
 
 impl Causes {
@@ -127,30 +139,38 @@ impl Causes {
 
 impl Rule for Causes {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        match (record.cause, cx.now.missing) {
-            _ if cx.is_from_untraced_client(record) => {}
-            (_, Some(cause)) if cx.causes_may_follow || cx.was_killed(cause) => {
-                self.missing.push((record.at, cause));
+        if cx.is_from_untraced_client(record) {
+            return;
+        }
+
+        // A missing cause is a violation at once, unless it may still follow or may have been lost.
+        if let Some(cause) = cx.now.missing {
+            if cx.causes_may_follow || cx.was_killed(cause) {
+                self.unresolved.push(UnresolvedCause { at: record.at, cause });
+            } else {
+                Causes::fail(record.at, cause, tally);
             }
-            (_, Some(cause)) => Causes::fail(record.at, cause, tally),
-            (Some(_), None) => tally.met(),
-            (None, None) => {
-                let from = match record.event {
-                    Event::Recv { from, .. } => from.into(),
-                    Event::KvRecv { from, .. } => from,
-                    _ => return,
-                };
-                if record.server().is_none_or(|server| cx.is_judged(server)) {
-                    tally.unknown(|| {
-                        format!("{} received a message from {from} without a cause", record.at)
-                    });
-                }
-            }
+            return;
+        }
+        if record.cause.is_some() {
+            return tally.met();
+        }
+
+        // The record names no cause. If it is the arrival of a message, it should have one.
+        let from = match record.event {
+            Event::Recv { from, .. } => from.into(),
+            Event::KvRecv { from, .. } => from,
+            _ => return,
+        };
+        if record.server().is_none_or(|server| cx.is_judged(server)) {
+            tally.unknown(|| {
+                format!("{} received a message from {from} without a cause", record.at)
+            });
         }
     }
 
     fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {
-        for &(at, cause) in &self.missing {
+        for &UnresolvedCause { at, cause } in &self.unresolved {
             if cx.order.contains(cause) {
                 let message = format!(
                     "{at} names {cause} as its cause, but {cause} did not happen before it."
@@ -189,6 +209,11 @@ be trusted.",
 
 struct Clocks;
 
+/// Returns a node's count in a vector clock, which may omit counts of zero.
+fn clock_entry(clock: &[(Node, u64)], node: Node) -> u64 {
+    clock.iter().find(|(other, _)| *other == node).map_or(0, |(_, count)| *count)
+}
+
 impl Rule for Clocks {
     fn needs_ordinary_record(&self, _: &Context, _: Action) -> bool {
         false
@@ -201,9 +226,7 @@ impl Rule for Clocks {
             return tally.met();
         }
 
-        let clock_entry = |clock: &[(Node, u64)], node: Node| {
-            clock.iter().find(|(other, _)| *other == node).map_or(0, |(_, count)| *count)
-        };
+        // Find a node on which the clocks disagree.
         let mut nodes = recorded.iter().chain(&computed_clock).map(|(node, _)| *node);
         let Some(node) =
             nodes.find(|node| clock_entry(recorded, *node) != clock_entry(&computed_clock, *node))

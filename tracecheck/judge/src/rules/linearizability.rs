@@ -43,19 +43,31 @@ const MAX_SHOWN: usize = 12;
 #[derive(Default)]
 struct Linearizability {
     history: History,
-    /// The history's records. The history refers to them by one-based position.
-    records: Vec<Stamp>,
-    /// The time of each of these records.
-    times: Vec<u64>,
+    /// The Invoke and Return records. The history refers to them by their *location*, which counts
+    /// from 1.
+    records: Vec<ClientRecord>,
     clients: FxHashSet<u32>,
     /// The keys that clients without a trace have written.
     untraced_keys: FxHashSet<String>,
     failed_writes: FailedWrites,
 }
 
+struct ClientRecord {
+    at: Stamp,
+    /// The time on the client's clock.
+    t_ns: u64,
+}
+
 impl Linearizability {
-    fn record(&self, at: u64) -> Option<Stamp> {
-        usize::try_from(at).ok()?.checked_sub(1).and_then(|index| self.records.get(index)).copied()
+    /// Returns the record at a location. Location 0 means that there is none.
+    fn record(&self, location: u64) -> Option<&ClientRecord> {
+        let index = usize::try_from(location.checked_sub(1)?).ok()?;
+        self.records.get(index)
+    }
+
+    /// Returns the time of the record at a location, which must exist.
+    fn time(&self, location: u64) -> u64 {
+        self.records[location as usize - 1].t_ns
     }
 
     /// Judges the clients of a real cluster. Their history omits what other clients have written,
@@ -63,7 +75,6 @@ impl Linearizability {
     fn finish_real_run(&self, cx: &Context, tally: &mut Tally) {
         // Copy the history without the keys that have untraced values, and with the clients' clocks
         // in place of the order of the records if there are several clients.
-        let time = |at: u64| self.times[at as usize - 1];
         let uses_clocks = self.clients.len() > 1;
         let mut history = History::new();
         for mut operation in (0..self.history.len()).filter_map(|index| self.history.get(index)) {
@@ -72,14 +83,17 @@ impl Linearizability {
                 continue;
             }
             if uses_clocks {
-                operation.invoked = time(operation.invoked_at);
-                operation.returned = operation.returned.map(|_| time(operation.returned_at));
+                operation.invoked = self.time(operation.invoked_at);
+                if operation.returned.is_some() {
+                    operation.returned = Some(self.time(operation.returned_at));
+                }
             }
             if let Err(problem) = history.push(&operation) {
                 return tally.unknown(|| format!("the history {problem}; check the clocks"));
             }
         }
 
+        // A trace without the commit of entry 1 began after the cluster did.
         let doubt = if cx.commits.at(1).next().is_none() {
             Some("the key had a value before the trace began")
         } else if uses_clocks {
@@ -118,7 +132,10 @@ impl Linearizability {
             }
         }
         sort_short(&mut notes);
-        notes.into_iter().filter_map(|(at, note)| Some((self.record(at)?, note))).collect()
+        notes
+            .into_iter()
+            .filter_map(|(location, note)| Some((self.record(location)?.at, note)))
+            .collect()
     }
 }
 
@@ -157,10 +174,10 @@ impl Rule for Linearizability {
             });
         }
 
-        self.records.push(record.at);
-        self.times.push(record.t_ns);
+        self.records.push(ClientRecord { at: record.at, t_ns: record.t_ns });
         self.clients.insert(op.client_id);
-        match self.history.observe(&record.event, self.records.len() as u64) {
+        let location = self.records.len() as u64;
+        match self.history.observe(&record.event, location) {
             Ok(()) => {}
             Err(HistoryError::Mismatch { call, outcome }) => {
                 let failure = Failure::new(

@@ -199,7 +199,7 @@ impl Rule for OneChangeAtATime {
         if let Some(failure) = check_first_commit(cx, record) {
             return tally.fail_unless_missing(cx.missing(), "a replica of the entry", failure);
         }
-        let Some(AppendedConfiguration { leader: server, state, index, old_index: before, .. }) =
+        let Some(AppendedConfiguration { leader: server, state, index, old_index, .. }) =
             appended_configuration(cx, record)
         else {
             return;
@@ -208,13 +208,13 @@ impl Rule for OneChangeAtATime {
         let committed = state.commit_index;
         let term = state.term;
         let committed_term = cx.log(server).and_then(|log| log.term_at(committed));
-        let failure = if before > committed {
+        let failure = if old_index > committed {
             Failure::new(
                 format!(
                     "{server} changed the configuration before the previous change, entry \
-                     {before}, was committed."
+                     {old_index}, was committed."
                 ),
-                format!("{server} should have waited until entry {before} was committed."),
+                format!("{server} should have waited until entry {old_index} was committed."),
             )
         } else if committed_term.is_some_and(|committed_term| committed_term < term) {
             early_change(server, term)
@@ -264,20 +264,25 @@ struct UsesLatestConfiguration {
 /// What a server has reported in its current incarnation.
 #[derive(Default)]
 struct ReportedConfiguration {
-    /// The configuration that it uses, and the record that shows it; `None` for the initial
-    /// configuration.
-    last: Option<(Configuration, Stamp)>,
+    /// `None` while it uses the initial configuration.
+    last_change: Option<ConfigChange>,
     /// The index of the configuration that it last used correctly; 0 for the initial one.
     index: u64,
     /// Whether it has completed a step. Until then, it is not required to report anything.
     has_completed_step: bool,
 }
 
+/// A ConfigChange record.
+struct ConfigChange {
+    configuration: Configuration,
+    at: Stamp,
+}
+
 impl ReportedConfiguration {
     /// Returns the configuration that the server uses.
     fn active<'a>(&'a self, cx: &'a Context) -> &'a Configuration {
-        match &self.last {
-            Some((configuration, _)) => configuration,
+        match &self.last_change {
+            Some(change) => &change.configuration,
             None => cx.members.initial(),
         }
     }
@@ -310,16 +315,18 @@ impl ReportedConfiguration {
             return Failure::new(message, expected)
                 .shown_by(record.at, "the configuration it is now using");
         }
-        if self.last.is_some() && index < self.index {
+        if self.last_change.is_some() && index < self.index {
             expected = format!(
                 "Entry {} has been removed from its log, so {server} should have returned to the \
                  previous configuration.",
                 self.index
             );
         }
-        Failure::new(message, expected)
-            .shown_by_all(self.last.as_ref().map(|(_, at)| (*at, "the configuration in use")))
-            .shown_by(record.at, "the next step")
+        let mut failure = Failure::new(message, expected);
+        if let Some(change) = &self.last_change {
+            failure = failure.shown_by(change.at, "the configuration in use");
+        }
+        failure.shown_by(record.at, "the next step")
     }
 }
 
@@ -336,7 +343,7 @@ impl Rule for UsesLatestConfiguration {
             Event::ServerStart { .. } => return,
             Event::ConfigChange { voters, voters_outgoing, learners } => {
                 let configuration = Configuration::from_sets(voters, voters_outgoing, learners);
-                reported.last = Some((configuration, record.at));
+                reported.last_change = Some(ConfigChange { configuration, at: record.at });
             }
             // Every other event begins a step. From the second step on, the configuration that the
             // previous one wrote must be in use.
@@ -411,24 +418,25 @@ struct LogEnd {
 }
 
 impl LogEnd {
-    /// Whether the server had this leader's entries up to `index`. `now` is the server's current
-    /// log.
-    fn matches_leader(&self, leader: &Log, now: Option<&Log>, index: Index) -> bool {
-        let is_same_entry = match leader.at(self.index) {
-            EntryLookup::Entry(slot) => self.term.is_none_or(|term| term == slot.term),
-            EntryLookup::Covered | EntryLookup::Unknown => true,
-            EntryLookup::PastEnd => false,
-        };
+    /// Whether the server had this leader's entries up to `index`.
+    fn matches_leader(&self, leader_log: &Log, current_log: Option<&Log>, index: Index) -> bool {
+        if may_have_entry(leader_log, self.index, self.term) {
+            return true;
+        }
 
-        // The two logs may match up to `index` and differ after it.
-        is_same_entry
-            || now.is_some_and(|now| match now.at(index) {
-                EntryLookup::Entry(slot) => {
-                    leader.term_at(index).is_none_or(|term| term == slot.term)
-                }
-                EntryLookup::Covered | EntryLookup::Unknown => true,
-                EntryLookup::PastEnd => false,
-            })
+        // The logs differ at this end, but may match up to `index`. The server's current log shows
+        // whether they do.
+        current_log.is_some_and(|log| may_have_entry(log, index, leader_log.term_at(index)))
+    }
+}
+
+/// Whether a log has an entry with this index and term. A term or an entry that the trace does not
+/// show counts as a match.
+fn may_have_entry(log: &Log, index: Index, term: Option<Term>) -> bool {
+    match log.at(index) {
+        EntryLookup::Entry(slot) => term.is_none_or(|term| term == slot.term),
+        EntryLookup::Covered | EntryLookup::Unknown => true,
+        EntryLookup::PastEnd => false,
     }
 }
 
@@ -479,8 +487,7 @@ impl LearnersCatchUp {
 
         // Use the commit index from before the step, which may have committed more after it
         // appended the entry.
-        let (state, _) = cx.step(change.leader).before?;
-        Some(state.commit_index)
+        cx.state_before_step(change.leader).map(|state| state.commit_index)
     }
 
     /// Judges a server that becomes a voter with the configuration that is appended at `at`.

@@ -12,7 +12,7 @@
 //! Each ReadPoint must be valid for the read that Raft was given. A response to a get needs one
 //! that is valid for the get's Invoke, and the server must have applied the log up to its index.
 
-use crate::context::{Context, PerServer};
+use crate::context::{Context, NO_OP, PerServer};
 use crate::quorum::ServerSet;
 use crate::rule::{Failure, Tally};
 use crate::wording::in_parentheses;
@@ -71,9 +71,9 @@ struct Request {
     /// Only replies that were sent after this record count.
     at: Stamp,
     /// The coordinator's first record that did not precede the request.
-    first: Position,
+    first_position: Position,
     /// The coordinator's last record that precedes the answer.
-    last: Position,
+    last_position: Position,
 }
 
 /// A condition that does not hold.
@@ -89,6 +89,18 @@ pub(super) enum UnsafeRead {
     Violation(Unmet),
     /// The trace does not contain enough information.
     Undecided(String),
+}
+
+/// A ReadPoint that does not justify a get.
+struct FailedAttempt {
+    stage: Stage,
+    problem: UnsafeRead,
+}
+
+impl FailedAttempt {
+    fn violation(stage: Stage, unmet: Unmet) -> FailedAttempt {
+        FailedAttempt { stage, problem: UnsafeRead::Violation(unmet) }
+    }
 }
 
 /// The ReadPoints of all coordinators.
@@ -127,9 +139,7 @@ impl Reads {
                 }
             }
             Event::ReadPoint { index, .. } => {
-                let Some((state, _)) = cx.server(server).and_then(|view| view.state) else {
-                    return;
-                };
+                let Some(state) = cx.state(server) else { return };
 
                 let coordinator = self.servers.get_mut(server);
                 let replies = coordinator.replies_in(record.at.inc, state.term).into();
@@ -149,40 +159,45 @@ impl Reads {
     /// Explains why the get invoked at `invoked_at` and answered by `server` at `at` is not safe;
     /// returns `None` if it is safe. If there are several ReadPoints, the explanation describes the
     /// one that meets the most conditions.
-    pub(super) fn judge(
+    pub(super) fn check_get(
         &self,
         cx: &Context,
         server: Server,
         invoked_at: Stamp,
         at: Stamp,
     ) -> Option<UnsafeRead> {
-        let mut closest_attempt: Option<(Stage, UnsafeRead)> = None;
+        let mut closest_attempt: Option<FailedAttempt> = None;
         for coordinator in cx.servers_seen() {
             let Some(history) = self.servers.get(coordinator) else { continue };
-            let Some(first) = cx.order.first_after(invoked_at, coordinator.into()) else {
+            let Some(first_position) = cx.order.first_after(invoked_at, coordinator.into()) else {
                 continue;
             };
-            let last = cx.order.seen(at, coordinator.into());
-            let request = Request { event: "the get was invoked", at: invoked_at, first, last };
+            let last_position = cx.order.seen(at, coordinator.into());
+            let request = Request {
+                event: "the get was invoked",
+                at: invoked_at,
+                first_position,
+                last_position,
+            };
 
             // Try the ReadPoints that precede the answer, latest first. Stop at those from before
             // the coordinator could have known about the get, which belong to other gets.
-            let count = history.points.partition_point(|point| point.position <= last);
+            let count = history.points.partition_point(|point| point.position <= last_position);
             let points = history.points[..count].iter().rev();
-            for point in points.take_while(|point| point.position >= first) {
-                let (stage, unsafe_read) = match history.check(cx, coordinator, point, &request) {
-                    Some((stage, unmet)) => (stage, UnsafeRead::Violation(unmet)),
-                    // One ReadPoint that meets every condition is enough, so `?` returns early.
+            for point in points.take_while(|point| point.position >= first_position) {
+                let attempt = match history.check(cx, coordinator, point, &request) {
+                    Some((stage, unmet)) => FailedAttempt::violation(stage, unmet),
+                    // One ReadPoint that meets every condition makes the get safe: return `None`.
                     None => check_applied(cx, server, point)?,
                 };
-                if closest_attempt.as_ref().is_none_or(|(best, _)| *best < stage) {
-                    closest_attempt = Some((stage, unsafe_read));
+                if closest_attempt.as_ref().is_none_or(|closest| closest.stage < attempt.stage) {
+                    closest_attempt = Some(attempt);
                 }
             }
         }
 
-        if let Some((_, unsafe_read)) = closest_attempt {
-            return Some(unsafe_read);
+        if let Some(attempt) = closest_attempt {
+            return Some(attempt.problem);
         }
         Some(UnsafeRead::Violation(Unmet {
             reason: "but no entry containing this operation was committed, and no quorum had \
@@ -216,41 +231,47 @@ impl Coordinator {
         }
     }
 
-    /// Judges a ReadPoint of the coordinator `me` for a read that arrived after the record `cause`.
+    /// Judges a ReadPoint of this coordinator for a read that arrived after the record `cause`.
     fn judge_point(
         &self,
         cx: &Context,
-        me: Server,
+        server: Server,
         point: &ReadPoint,
         cause: Stamp,
         tally: &mut Tally,
     ) {
         let at = Stamp { seq: cause.seq.saturating_add(1), ..cause };
-        let Some(first) = cx.order.position(at) else {
+        let Some(first_position) = cx.order.position(at) else {
             return tally.unknown(|| format!("the read that {} answers is missing", point.at));
         };
-        let request = Request { event: "the read arrived", at, first, last: point.position };
-        let Some((_, Unmet { reason, witness, expected })) = self.check(cx, me, point, &request)
+        let request = Request {
+            event: "the read arrived",
+            at,
+            first_position,
+            last_position: point.position,
+        };
+        let Some((_, Unmet { reason, witness, expected })) =
+            self.check(cx, server, point, &request)
         else {
             return tally.met();
         };
 
-        let failure = Failure::new(format!("{me} allowed a read, {reason}."), expected)
+        let failure = Failure::new(format!("{server} allowed a read, {reason}."), expected)
             .shown_by(cause, "the read arrives after this event")
             .shown_by_all(witness);
         tally.fail_unless_missing(cx.missing(), "a reply or a commit", failure);
     }
 
-    /// Checks whether a ReadPoint of the coordinator `me` is valid for a request. Returns the first
+    /// Checks whether a ReadPoint of this coordinator is valid for a request. Returns the first
     /// condition that fails.
     fn check(
         &self,
         cx: &Context,
-        me: Server,
+        server: Server,
         point: &ReadPoint,
         request: &Request,
     ) -> Option<(Stage, Unmet)> {
-        if let Some(unmet) = check_quorum(cx, me, point, request) {
+        if let Some(unmet) = check_quorum(cx, server, point, request) {
             return Some((Stage::NoQuorum, unmet));
         }
 
@@ -258,15 +279,15 @@ impl Coordinator {
         let own_commit = self
             .first_own_commits
             .iter()
-            .rfind(|commit| commit.term == point.term && commit.position <= request.last);
+            .rfind(|commit| commit.term == point.term && commit.position <= request.last_position);
         let Some(own_commit) = own_commit.filter(|commit| commit.index <= point.index) else {
             let reason = format!(
-                "but {me} had not yet committed an entry from its current term {}",
+                "but {server} had not yet committed an entry from its current term {}",
                 point.term
             );
             let expected = format!(
-                "{me} should have committed an entry from term {} first, because only then does it \
-                 know what is committed.",
+                "{server} should have committed an entry from term {} first, because only then \
+                 does it know what is committed.",
                 point.term
             );
             let witness = Some((point.at, "confirms the read too early"));
@@ -274,7 +295,8 @@ impl Coordinator {
         };
 
         // It must also include everything that was committed before the request.
-        let before = self.commits.partition_point(|commit| commit.position < request.first);
+        let before =
+            self.commits.partition_point(|commit| commit.position < request.first_position);
         let committed = match self.commits[..before].last() {
             Some(commit) => commit.index.max(own_commit.index),
             None => own_commit.index,
@@ -284,44 +306,50 @@ impl Coordinator {
         }
 
         let reason = format!(
-            "but {me} confirmed the read only up to entry {}, even though it had committed \
+            "but {server} confirmed the read only up to entry {}, even though it had committed \
              entries up to {committed} when {}",
             point.index, request.event
         );
-        let expected = format!("{me} should have confirmed the read up to entry {committed}.");
+        let expected = format!("{server} should have confirmed the read up to entry {committed}.");
         let witness = Some((point.at, "confirms the read for an older index"));
         Some((Stage::OldIndex, Unmet { reason, witness, expected }))
     }
 }
 
-/// Checks that a quorum confirmed the leadership of `me` after the request.
-fn check_quorum(cx: &Context, me: Server, point: &ReadPoint, request: &Request) -> Option<Unmet> {
+/// Checks that a quorum confirmed the leadership of `server` after the request.
+fn check_quorum(
+    cx: &Context,
+    server: Server,
+    point: &ReadPoint,
+    request: &Request,
+) -> Option<Unmet> {
     let replies = point.replies.iter().filter(|sent| cx.order.happens_before(request.at, **sent));
-    let confirming = std::iter::once(me).chain(replies.filter_map(|sent| sent.node.server()));
-    let followers: ServerSet = confirming.clone().collect();
+    let confirming = std::iter::once(server).chain(replies.filter_map(|sent| sent.node.server()));
+    let confirmed: ServerSet = confirming.clone().collect();
 
     // A quorum of any configuration between the request and the answer is enough, because a
     // confirmation stays valid if the members change.
-    let mut shortfall = None;
-    for period in cx.members.used_between(me, request.first, request.last) {
-        shortfall = Some(period.configuration.shortfall(&followers)?);
+    let periods = cx.members.used_between(server, request.first_position, request.last_position);
+    let (latest, earlier) = periods.split_last()?;
+    if earlier.iter().any(|period| period.configuration.shortfall(&confirmed).is_none()) {
+        return None;
     }
-    let shortfall = shortfall?;
+    let shortfall = latest.configuration.shortfall(&confirmed)?;
 
     let names: Vec<String> =
         confirming.filter(|from| shortfall.counts(*from)).map(|from| from.to_string()).collect();
     let names = in_parentheses(&names);
     let reason = format!(
-        "but since {}, only {}{names} had confirmed that {me} is the coordinator of term {}; a \
-         quorum is {}",
+        "but since {}, only {}{names} had confirmed that {server} is the coordinator of term {}; \
+         a quorum is {}",
         request.event,
         shortfall.format_count("server", "servers"),
         point.term,
         shortfall.required
     );
     let expected = format!(
-        "{me} should have waited until a quorum had replied to messages that it sent after the \
-         request arrived."
+        "{server} should have waited until a quorum had replied to messages that it sent after \
+         the request arrived."
     );
     Some(Unmet {
         reason,
@@ -332,16 +360,17 @@ fn check_quorum(cx: &Context, me: Server, point: &ReadPoint, request: &Request) 
 
 /// Checks that a server has applied the log up to a ReadPoint. Leaders' no-ops count as applied,
 /// because they are never passed to a service.
-fn check_applied(cx: &Context, server: Server, point: &ReadPoint) -> Option<(Stage, UnsafeRead)> {
+fn check_applied(cx: &Context, server: Server, point: &ReadPoint) -> Option<FailedAttempt> {
     let ReadPoint { at, index, .. } = *point;
     let mut applied = cx.server(server).map_or(0, |view| view.applied);
     while applied < index {
         let Some(commit) = cx.commits.at(applied + 1).next() else {
             let reason =
                 format!("the trace does not show what {server} had applied up to entry {index}");
-            return Some((Stage::AppliedUnknown, UnsafeRead::Undecided(reason)));
+            let problem = UnsafeRead::Undecided(reason);
+            return Some(FailedAttempt { stage: Stage::AppliedUnknown, problem });
         };
-        if commit.operation != 0 {
+        if commit.operation != NO_OP {
             let reason = format!(
                 "but it had applied entries only up to {applied}, even though entries up to \
                  {index} were committed"
@@ -350,7 +379,7 @@ fn check_applied(cx: &Context, server: Server, point: &ReadPoint) -> Option<(Sta
                 format!("{server} should have waited until it had applied entry {index}.");
             let witness = Some((at, "confirms the read up to this index"));
             let unmet = Unmet { reason, witness, expected };
-            return Some((Stage::NotApplied, UnsafeRead::Violation(unmet)));
+            return Some(FailedAttempt::violation(Stage::NotApplied, unmet));
         }
         applied += 1;
     }

@@ -5,9 +5,9 @@
 
 mod repeated_writes;
 
-pub(super) use repeated_writes::Reexecution;
+pub(super) use repeated_writes::{Reexecution, Write};
 
-use crate::context::Context;
+use crate::context::{Context, NO_OP};
 use rustc_hash::{FxHashMap, FxHashSet, FxHasher};
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -19,7 +19,7 @@ pub(super) enum ExpectedOutcome {
     /// Exactly this result.
     Exactly(KvOutcome),
     /// Either result: a retried get may return the first result or read the key again.
-    Either(KvOutcome, KvOutcome),
+    Either { stored: KvOutcome, current: KvOutcome },
     /// Any result: the client has sent a later operation and is no longer waiting for this one.
     Any,
 }
@@ -28,7 +28,7 @@ impl ExpectedOutcome {
     pub(super) fn accepts(&self, outcome: &KvOutcome) -> bool {
         match self {
             ExpectedOutcome::Exactly(expected) => outcome == expected,
-            ExpectedOutcome::Either(first, second) => outcome == first || outcome == second,
+            ExpectedOutcome::Either { stored, current } => outcome == stored || outcome == current,
             ExpectedOutcome::Any => true,
         }
     }
@@ -37,22 +37,23 @@ impl ExpectedOutcome {
 /// An entry as it was first executed.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
+    /// The digest of the operation.
     pub(super) operation: u64,
     pub(super) op: Op,
     pub(super) call: KvCall,
     /// The record of the first execution.
     pub(super) at: Stamp,
-    pub(super) answer: ExpectedOutcome,
-    /// The index of the first entry with the same operation. For an entry that takes effect, this
-    /// is its own index.
-    pub(super) first: Index,
+    pub(super) expected: ExpectedOutcome,
+    /// For an entry that takes effect, its own index. For a retry, the index of the original entry,
+    /// or of the client's latest operation if the client has moved on.
+    pub(super) first_index: Index,
 }
 
 /// A client's last operation.
 #[derive(Clone, Debug)]
 struct Session {
     op_id: u64,
-    answer: KvOutcome,
+    outcome: KvOutcome,
     index: Index,
     /// The number of its last write that took effect, or 0.
     last_write: u64,
@@ -82,24 +83,23 @@ struct Checkpoint {
 
 /// Applies a call to a map and returns the result. A key with an empty value is not stored.
 pub(super) fn perform(keys: &mut BTreeMap<String, String>, call: &KvCall) -> KvOutcome {
-    let done = || KvOutcome::Done {};
     match call {
         KvCall::Get { key } => {
             KvOutcome::Value { value: keys.get(key).cloned().unwrap_or_default() }
         }
         KvCall::Put { key, value } => {
             set(keys, key, value);
-            done()
+            KvOutcome::Done {}
         }
         KvCall::Append { key, value } => {
             if !value.is_empty() {
                 keys.entry(key.clone()).or_default().push_str(value);
             }
-            done()
+            KvOutcome::Done {}
         }
         KvCall::Delete { key } => {
             keys.remove(key);
-            done()
+            KvOutcome::Done {}
         }
         KvCall::Cas { key, from, to } => {
             let swapped = keys.get(key).map_or("", String::as_str) == from;
@@ -138,10 +138,10 @@ impl Replay {
         self.entries.get(&index)
     }
 
-    /// Returns the index of an operation's first entry, and the record of its execution.
-    pub(super) fn first_execution(&self, op: Op) -> Option<(Index, Stamp)> {
-        let mut entries = self.entries.iter();
-        entries.find(|(_, entry)| entry.op == op).map(|(index, entry)| (*index, entry.at))
+    /// Returns the first entry that contains the write `op`.
+    pub(super) fn first_execution(&self, op: Op) -> Option<Write<'_>> {
+        let (&index, entry) = self.entries.iter().find(|(_, entry)| entry.op == op)?;
+        Some(Write { index, entry })
     }
 
     /// Returns the value of a key after the last replayed entry.
@@ -154,11 +154,11 @@ impl Replay {
         value.is_empty() || self.seen_pairs.contains(&pair_digest(key, value))
     }
 
-    /// Whether everything up to an index was replayed. Skips leaders' no-ops, which no service
-    /// executes.
+    /// Advances over leaders' no-ops, which no service executes. Returns whether everything up to
+    /// `index` has then been replayed.
     pub(super) fn catch_up_to(&mut self, cx: &Context, index: Index) -> bool {
         while self.upto < index
-            && cx.commits.at(self.upto + 1).next().is_some_and(|commit| commit.operation == 0)
+            && cx.commits.at(self.upto + 1).next().is_some_and(|commit| commit.operation == NO_OP)
         {
             self.upto += 1;
         }
@@ -189,32 +189,34 @@ impl Replay {
         let last_write = session.map_or(0, |session| session.last_write);
         let is_executed_write = !call.is_get() && op.op_id > last_write && has_result;
 
-        let (answer, first) = match session {
+        let (expected, first_index) = match session {
             // The entry is a retry, or its client has moved on. It has no effect.
             Some(session) if op.op_id <= session.op_id && !is_executed_write => {
-                let answer = if op.op_id < session.op_id {
+                let expected = if op.op_id < session.op_id {
                     ExpectedOutcome::Any
                 } else if call.is_get() {
-                    ExpectedOutcome::Either(session.answer.clone(), perform(&mut self.keys, call))
+                    let current = perform(&mut self.keys, call);
+                    ExpectedOutcome::Either { stored: session.outcome.clone(), current }
                 } else {
-                    ExpectedOutcome::Exactly(session.answer.clone())
+                    ExpectedOutcome::Exactly(session.outcome.clone())
                 };
-                (answer, session.index)
+                (expected, session.index)
             }
             // The operation takes effect, and becomes its client's last one.
             _ => {
-                let answer = perform(&mut self.keys, call);
+                let outcome = perform(&mut self.keys, call);
                 self.seen_pairs.insert(pair_digest(call.key(), self.value(call.key())));
                 let last_write = if call.is_get() { last_write } else { op.op_id };
                 let session =
-                    Session { op_id: op.op_id, answer: answer.clone(), index, last_write };
+                    Session { op_id: op.op_id, outcome: outcome.clone(), index, last_write };
                 self.sessions.insert(op.client_id, session);
-                (ExpectedOutcome::Exactly(answer), index)
+                (ExpectedOutcome::Exactly(outcome), index)
             }
         };
 
         self.upto = index;
-        self.entries.insert(index, Entry { operation, op, call: call.clone(), at, answer, first });
+        let entry = Entry { operation, op, call: call.clone(), at, expected, first_index };
+        self.entries.insert(index, entry);
     }
 
     /// Returns the digest of the keys and values after the entry at `index`, which must have been
@@ -233,7 +235,7 @@ impl Replay {
         let from = self.checkpoint.index.saturating_add(1);
         if from <= index {
             for (entry_index, entry) in self.entries.range(from..=index) {
-                if entry.first == *entry_index {
+                if entry.first_index == *entry_index {
                     perform(&mut self.checkpoint.keys, &entry.call);
                 }
             }

@@ -5,7 +5,7 @@
 //! and that the state matches it. An `Image` is the contents of a disk: term, vote, snapshot and
 //! log. The `OldDisk` is the image as of the last sync, with the writes issued after it.
 
-use crate::context::{Context, Image, OldDisk, PerServer};
+use crate::context::{Context, Image, OldDisk, PerServer, TermAndVote};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::server_or_none;
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State, Term};
@@ -80,7 +80,7 @@ impl PersistentState {
 }
 
 fn describe_vote(image: &Image) -> String {
-    let (term, voted_for) = image.vote;
+    let TermAndVote { term, voted_for } = image.vote;
     format!("term {term} and votedFor {}", server_or_none(voted_for))
 }
 
@@ -147,10 +147,9 @@ fn check_possible_disk(old: &OldDisk, restored: &Image) -> Result<(), Difference
 }
 
 /// Whether a term or a vote has been taken back, which no correct write does.
-fn takes_back_vote(before: &Image, after: &Image) -> bool {
-    let (old_term, old_vote) = before.vote;
-    let (term, vote) = after.vote;
-    term < old_term || (term == old_term && old_vote.is_some() && vote != old_vote)
+fn takes_back_vote(before: TermAndVote, after: TermAndVote) -> bool {
+    let has_lost_vote = before.voted_for.is_some() && after.voted_for != before.voted_for;
+    after.term < before.term || (after.term == before.term && has_lost_vote)
 }
 
 /// Describes a restored disk that no prefix of the server's writes explains.
@@ -180,7 +179,7 @@ fn judge_start_state(server: Server, start: Start, restored: &Image, at: Stamp, 
     let actual = PersistentState { term, voted_for, last_index, last_term };
 
     // If the disk does not show the term of its last entry, trust the state.
-    let (term, voted_for) = restored.vote;
+    let TermAndVote { term, voted_for } = restored.vote;
     let (last_index, known_term) = restored.log.end();
     let on_disk =
         PersistentState { term, voted_for, last_index, last_term: known_term.unwrap_or(last_term) };
@@ -230,7 +229,7 @@ impl Restarts {
 
         // A killed process may have made writes whose records it lost.
         let missing = cx.describe_missing_from(server);
-        if cx.lost_tails && !takes_back_vote(&old.image, restored) && missing.is_none() {
+        if cx.lost_tails && !takes_back_vote(old.image.vote, restored.vote) && missing.is_none() {
             return tally.unknown(|| {
                 format!(
                     "{server} may have lost its last records when it was killed before {}: it \
@@ -261,19 +260,18 @@ impl Rule for Restarts {
                 }
             }
             Event::Restored { term, voted_for, snap_index, snap_term, entries } => {
-                let restored =
-                    Image::restored((*term, *voted_for), (*snap_index, *snap_term), entries);
+                let vote = TermAndVote { term: *term, voted_for: *voted_for };
+                let restored = Image::restored(vote, (*snap_index, *snap_term), entries);
                 self.judge_restore(cx, server, &restored, record.at, tally);
             }
             // No Restored record followed the start, so the disk counts as empty.
-            _ if self
-                .started
-                .get_mut(server)
-                .is_some_and(|start| start.at.inc == record.at.inc) =>
-            {
-                self.judge_restore(cx, server, &Image::default(), record.at, tally);
+            _ => {
+                if let Some(start) = self.started.get_mut(server)
+                    && start.at.inc == record.at.inc
+                {
+                    self.judge_restore(cx, server, &Image::default(), record.at, tally);
+                }
             }
-            _ => {}
         }
     }
 

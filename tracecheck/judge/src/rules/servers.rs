@@ -49,18 +49,18 @@ impl Rule for ServerStarts {
     }
 
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let started = matches!(record.event, Event::ServerStart { .. });
+        let is_start = matches!(record.event, Event::ServerStart { .. });
         let expects_start = self.expects_start(cx, record);
-        if !started && !expects_start {
+        if !is_start && !expects_start {
             return;
         }
 
         let Some(server) = cx.judged(record) else { return };
         let inc = record.at.inc;
 
-        if started && expects_start {
+        if is_start && expects_start {
             tally.met();
-        } else if started {
+        } else if is_start {
             let failure = Failure::new(
                 format!("{server} recorded ServerStart twice in incarnation {inc}."),
                 format!("{server} should start once per incarnation; a restart begins a new one."),
@@ -260,7 +260,7 @@ impl Rule for Candidacies {
         // Decide whether the record starts an election, or is a reason not to. An unknown term
         // counts in the server's favour.
         let own_term = record.state.map(|state| state.term);
-        let done = match record.event {
+        let is_resolved = match record.event {
             Event::PreVoteRequest { .. } | Event::Proposal { .. } => true,
             Event::VoteConfirm { candidate_server_id, .. } => candidate_server_id != server,
             // It hears from a leader.
@@ -279,7 +279,7 @@ impl Rule for Candidacies {
             _ => false,
         };
 
-        if done {
+        if is_resolved {
             *pending = None;
             tally.met();
         }

@@ -50,10 +50,17 @@ struct ValidSnapshots {
 /// The progress of one incarnation of a server.
 #[derive(Default)]
 struct SnapshotProgress {
-    /// The last index that was delivered to its service, and the record that shows it.
-    applied: Option<(Index, Stamp)>,
+    /// The last index that was delivered to its service.
+    applied: Option<RecordedIndex>,
     /// The last snapshot that it wrote or restored.
-    written: Option<(Index, Stamp)>,
+    written: Option<RecordedIndex>,
+}
+
+/// A log index, and the record that shows it.
+#[derive(Clone, Copy)]
+struct RecordedIndex {
+    index: Index,
+    at: Stamp,
 }
 
 impl ValidSnapshots {
@@ -98,7 +105,7 @@ impl ValidSnapshots {
         index: Index,
         record: &Record,
     ) -> Option<Failure> {
-        let (before, _) = cx.step(server).before?;
+        let before = cx.state_before_step(server)?;
         let after = record.state?;
 
         // Only a step that removes entries after the snapshot is suspect.
@@ -125,8 +132,12 @@ impl ValidSnapshots {
 
     /// Checks that installing a snapshot does not roll the server back.
     fn check_no_rollback(&mut self, server: Server, index: Index, at: Stamp) -> Option<Failure> {
-        let before = self.servers.get_mut(server).applied.replace((index, at));
-        let (applied, cause) = before.filter(|(applied, _)| *applied > index)?;
+        let previous = self.servers.get_mut(server).applied.replace(RecordedIndex { index, at });
+        let RecordedIndex { index: applied, at: applied_at } = previous?;
+        if applied <= index {
+            return None;
+        }
+
         let failure = Failure::new(
             format!(
                 "{server} installed a snapshot up to entry {index}, even though it had already \
@@ -136,28 +147,29 @@ impl ValidSnapshots {
                 "{server} should have ignored a snapshot that is older than its applied state."
             ),
         );
-        let failure = failure.shown_by(cause, format!("applied up to {applied}"));
+        let failure = failure.shown_by(applied_at, format!("applied up to {applied}"));
         Some(failure.shown_by(at, format!("back to entry {index}")))
     }
 
     /// Checks that the log is compacted only after the snapshot is written.
     fn check_compaction(&self, server: Server, upto: Index, at: Stamp) -> Option<Failure> {
         let written = self.servers.get(server).and_then(|progress| progress.written);
-        if written.is_some_and(|(index, _)| upto <= index) || upto == 0 {
+        if written.is_some_and(|snapshot| upto <= snapshot.index) || upto == 0 {
             return None;
         }
 
         let actual = match written {
-            Some((index, _)) => format!("its last snapshot ends at entry {index}"),
+            Some(RecordedIndex { index, .. }) => format!("its last snapshot ends at entry {index}"),
             None => "it had not written a snapshot".to_owned(),
         };
-        let failure = Failure::new(
+        let mut failure = Failure::new(
             format!("{server} compacted its log up to entry {upto}, but {actual}."),
             format!("{server} should have written a snapshot up to entry {upto} first."),
         );
-        let failure = failure.shown_by_all(
-            written.map(|(index, at)| (at, format!("a snapshot up to entry {index}"))),
-        );
+        if let Some(snapshot) = written {
+            failure =
+                failure.shown_by(snapshot.at, format!("a snapshot up to entry {}", snapshot.index));
+        }
         Some(failure.shown_by(at, format!("removes the entries up to {upto}")))
     }
 }
@@ -182,12 +194,15 @@ impl Rule for ValidSnapshots {
                 if at.inc == 1 {
                     self.initial_commit_index = self.initial_commit_index.max(snap_index);
                 }
-                self.servers.get_mut(server).written =
-                    if snap_index > 0 { Some((snap_index, at)) } else { None };
+                self.servers.get_mut(server).written = if snap_index > 0 {
+                    Some(RecordedIndex { index: snap_index, at })
+                } else {
+                    None
+                };
                 return;
             }
             Event::Apply { index, .. } => {
-                self.servers.get_mut(server).applied = Some((index, at));
+                self.servers.get_mut(server).applied = Some(RecordedIndex { index, at });
                 return;
             }
             Event::SnapshotTaken { index, .. } => {
@@ -195,7 +210,7 @@ impl Rule for ValidSnapshots {
                 check_taken(server, index, state.commit_index, at)
             }
             Event::SnapshotWrite { index, .. } => {
-                self.servers.get_mut(server).written = Some((index, at));
+                self.servers.get_mut(server).written = Some(RecordedIndex { index, at });
                 self.check_suffix_kept(cx, server, index, record)
                     .or_else(|| self.check_committed(cx, server, index, at))
             }

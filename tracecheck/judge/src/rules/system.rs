@@ -50,6 +50,13 @@ struct Readiness {
 }
 
 impl Readiness {
+    /// Remembers a client operation if it is its node's first one and precedes SystemReady.
+    fn note_operation(&mut self, at: Stamp) {
+        if self.ready.is_none() && self.early_operations.iter().all(|other| other.node != at.node) {
+            self.early_operations.push(at);
+        }
+    }
+
     /// Reports a server if the controller could not have known that it had joined.
     fn check_all_joined(&self, cx: &Context, ready: Stamp) -> Option<Failure> {
         let expected =
@@ -167,10 +174,7 @@ impl Rule for Readiness {
                 self.join_reports.get_mut(*from).get_or_insert(at);
             }
             (Event::Invoke { .. } | Event::PutRecvd { .. } | Event::GetRecvd { .. }, _) => {
-                let is_first = || self.early_operations.iter().all(|other| other.node != at.node);
-                if self.ready.is_none() && is_first() {
-                    self.early_operations.push(at);
-                }
+                self.note_operation(at);
             }
             (Event::SystemReady {}, _) => {
                 let failure = self.check_ready(cx, at);

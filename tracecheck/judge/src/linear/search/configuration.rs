@@ -46,7 +46,7 @@ impl<const W: usize> Mask<W> {
 }
 
 /// A search state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Configuration<const W: usize> {
     /// The pending operations that have taken effect.
     pub(super) mask: Mask<W>,
@@ -64,9 +64,15 @@ pub(super) struct VisitedSet<const W: usize> {
     returning_slots: u32,
     /// The head of each chain in `masks`. A chain links configurations that differ only in
     /// operations with unknown outcomes.
-    heads: FxHashMap<(Mask<W>, u32, Symbol), u32>,
-    /// The mask of each configuration, with the index of the previous mask in its chain.
-    masks: Vec<(Mask<W>, u32)>,
+    heads: FxHashMap<Configuration<W>, u32>,
+    masks: Vec<ChainedMask<W>>,
+}
+
+/// The mask of a visited configuration.
+struct ChainedMask<const W: usize> {
+    mask: Mask<W>,
+    /// The index of the mask that was inserted into its chain before it, or [`END_OF_CHAIN`].
+    previous: u32,
 }
 
 const END_OF_CHAIN: u32 = u32::MAX;
@@ -76,15 +82,16 @@ impl<const W: usize> VisitedSet<W> {
         VisitedSet { returning_slots, heads: FxHashMap::default(), masks: Vec::new() }
     }
 
-    fn key(&self, configuration: &Configuration<W>) -> (Mask<W>, u32, Symbol) {
-        (configuration.mask.below(self.returning_slots), configuration.level, configuration.state)
+    /// Returns the key of a configuration's chain, which omits operations with unknown outcomes.
+    fn key(&self, configuration: &Configuration<W>) -> Configuration<W> {
+        Configuration { mask: configuration.mask.below(self.returning_slots), ..*configuration }
     }
 
     /// Iterates over the masks in a chain, starting at this index.
     fn masks_from(&self, mut index: u32) -> impl Iterator<Item = &Mask<W>> {
         std::iter::from_fn(move || {
-            let (mask, next) = self.masks.get(index as usize)?;
-            index = *next;
+            let ChainedMask { mask, previous } = self.masks.get(index as usize)?;
+            index = *previous;
             Some(mask)
         })
     }
@@ -97,7 +104,7 @@ impl<const W: usize> VisitedSet<W> {
             return false;
         }
         self.heads.insert(key, self.masks.len() as u32);
-        self.masks.push((configuration.mask, head));
+        self.masks.push(ChainedMask { mask: configuration.mask, previous: head });
         true
     }
 

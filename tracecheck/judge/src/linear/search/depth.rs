@@ -80,11 +80,9 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
 /// Returns the steps that were chosen on the path to a node.
 fn path_to<const W: usize>(nodes: &[SearchNode<W>], mut node: u32) -> Vec<u32> {
     let mut path = Vec::new();
-    while let Some(SearchNode { parent, step, .. }) =
-        nodes.get(node as usize).filter(|node| node.step != ROOT)
-    {
-        path.push(*step);
-        node = *parent;
+    while nodes[node as usize].parent != ROOT {
+        path.push(nodes[node as usize].step);
+        node = nodes[node as usize].parent;
     }
     path.reverse();
     path

@@ -70,7 +70,7 @@ fn search_with_mask<const W: usize>(
     strategy: Strategy,
     steps: &mut u64,
 ) -> Outcome {
-    let mut share = match strategy {
+    let mut round_budget = match strategy {
         Strategy::Depth => return depth::search::<W>(&mut timeline, steps),
         Strategy::Breadth => return breadth::search::<W>(&mut timeline, steps),
         Strategy::Both(extra_steps) => {
@@ -82,24 +82,26 @@ fn search_with_mask<const W: usize>(
     // where depth-first search quickly finds a path. On other histories, depth-first search is
     // hopeless, so the two alternate, with a larger budget each round.
     while *steps > 0 {
-        let outcome =
-            run_with_budget(share, steps, |budget| depth::search::<W>(&mut timeline, budget));
+        let outcome = run_with_budget(round_budget, steps, |budget| {
+            depth::search::<W>(&mut timeline, budget)
+        });
         if outcome != Outcome::OutOfSteps {
             return outcome;
         }
 
-        let outcome =
-            run_with_budget(share, steps, |budget| breadth::search::<W>(&mut timeline, budget));
+        let outcome = run_with_budget(round_budget, steps, |budget| {
+            breadth::search::<W>(&mut timeline, budget)
+        });
         if outcome != Outcome::OutOfSteps {
             return outcome;
         }
 
-        share = share.saturating_mul(4);
+        round_budget = round_budget.saturating_mul(4);
     }
     Outcome::OutOfSteps
 }
 
-/// Runs a search with a share of the step budget.
+/// Runs a search with at most `requested` of the remaining `steps`, and subtracts those it uses.
 fn run_with_budget(
     requested: u64,
     steps: &mut u64,

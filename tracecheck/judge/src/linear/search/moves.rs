@@ -35,7 +35,7 @@ impl Moves {
         Moves { rounds: vec![0; timeline.class_count], round: 0 }
     }
 
-    /// Returns the steps to try next, in return order.
+    /// Replaces the contents of `out` with the steps to try next, in return order.
     pub(super) fn candidates<const W: usize>(
         &mut self,
         timeline: &mut Timeline<'_>,
@@ -109,13 +109,13 @@ pub(super) fn advance<const W: usize>(
                 Effect::Write(_) | Effect::Append(_) => {
                     is_unconstrained && is_unobservable(timeline, effect, time)
                 }
-                Effect::Swap(..) => false,
+                Effect::Swap { .. } => false,
             };
             if is_immediate {
                 at.mask.set(slot);
                 on_step(*step);
-            } else {
-                has_observer |= !matches!(effect, Effect::Write(_) | Effect::Append(_));
+            } else if !matches!(effect, Effect::Write(_) | Effect::Append(_)) {
+                has_observer = true;
             }
         }
 
@@ -190,8 +190,8 @@ fn value_after(timeline: &mut Timeline<'_>, state: Symbol, effect: Effect) -> Op
     match effect {
         Effect::Read(symbol) if symbol == state => Some(state),
         Effect::ReadOther(symbol) if symbol != state => Some(state),
-        Effect::Swap(from, to) if from == state => Some(to),
-        Effect::Read(_) | Effect::ReadOther(_) | Effect::Swap(..) => None,
+        Effect::Swap { from, to } if from == state => Some(to),
+        Effect::Read(_) | Effect::ReadOther(_) | Effect::Swap { .. } => None,
         Effect::Write(symbol) => Some(symbol),
         Effect::Append(text) => Some(timeline.problem.values.append(state, text)),
     }
@@ -223,8 +223,8 @@ fn has_too_few_writers<const W: usize>(
         let UseCounts { reads, swaps, writers } = &mut count;
         match step.effect {
             Effect::Read(symbol) if symbol == value => *reads += 1,
-            Effect::Swap(from, _) if from == value && step.returns() => *swaps += 1,
-            Effect::Swap(_, to) if to == value => *writers += 1,
+            Effect::Swap { from, .. } if from == value && step.returns() => *swaps += 1,
+            Effect::Swap { to, .. } if to == value => *writers += 1,
             Effect::Write(symbol) if symbol == value => *writers += 1,
             Effect::Append(text) if values.text(position).ends_with(values.text_of(text)) => {
                 *writers += 1
@@ -243,7 +243,7 @@ fn has_too_few_writers<const W: usize>(
 /// current one.
 fn has_diverged<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<W>) -> bool {
     let time = timeline.time(at.level);
-    let replaces = |step: &Step| matches!(step.effect, Effect::Write(_) | Effect::Swap(..));
+    let replaces = |step: &Step| matches!(step.effect, Effect::Write(_) | Effect::Swap { .. });
     if timeline.upcoming.last_overwriter > time || remaining(timeline, at).any(replaces) {
         return false;
     }
@@ -283,7 +283,7 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
             Effect::Append(text) => appends.push(text),
             Effect::Write(symbol) => writes.push(symbol),
             Effect::Read(symbol) => needed.push(symbol),
-            Effect::Swap(from, to) => {
+            Effect::Swap { from, to } => {
                 writes.push(to);
                 if step.returns() {
                     needed.push(from);
@@ -371,7 +371,7 @@ fn is_needed<const W: usize>(
 
     let has_failed_cas = timeline.problem.has_failed_cas;
     others.into_iter().any(|other| match other {
-        Effect::Read(symbol) | Effect::Swap(symbol, _) => symbol == state,
+        Effect::Read(symbol) | Effect::Swap { from: symbol, .. } => symbol == state,
         Effect::ReadOther(symbol) => symbol == from.state,
         Effect::Append(text) => {
             has_failed_cas || timeline.problem.values.append(state, text) != UNOBSERVABLE

@@ -123,18 +123,22 @@ impl<'a> Timeline<'a> {
 fn assign_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
     let mut slots = vec![0; steps.len()];
     let mut free = BinaryHeap::new();
-    let mut used = 0;
-    let mut returned = 0;
+    let mut slot_count = 0;
+    let mut returned_count = 0;
     for (index, step) in steps.iter().enumerate().filter(|(_, step)| step.returns()) {
         // Free the slots of the steps that returned before this one was invoked.
-        while steps[order[returned] as usize].returned < step.invoked {
-            free.push(Reverse(slots[order[returned] as usize]));
-            returned += 1;
+        while steps[order[returned_count] as usize].returned < step.invoked {
+            free.push(Reverse(slots[order[returned_count] as usize]));
+            returned_count += 1;
         }
-        slots[index] = free.pop().map_or(used, |Reverse(slot)| slot);
-        used = used.max(slots[index] + 1);
+        if let Some(Reverse(slot)) = free.pop() {
+            slots[index] = slot;
+        } else {
+            slots[index] = slot_count;
+            slot_count += 1;
+        }
     }
-    (slots, used)
+    (slots, slot_count)
 }
 
 /// Returns the steps that are pending at each level and eventually return, in return order, along

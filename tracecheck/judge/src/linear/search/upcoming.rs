@@ -89,7 +89,7 @@ impl Upcoming {
 
             // Index the step by the value that it needs, or the string that it appends.
             match step.effect {
-                Effect::Read(value) | Effect::Swap(value, _) if step.returns() => {
+                Effect::Read(value) | Effect::Swap { from: value, .. } if step.returns() => {
                     upcoming.last_observer = invoked;
                     let position = values.position(value).unwrap_or(0);
                     let positions = Positions { lowest: position, highest: position };
@@ -110,7 +110,7 @@ impl Upcoming {
             }
 
             // Index it by the value that it writes.
-            if let Effect::Write(value) | Effect::Swap(_, value) = step.effect {
+            if let Effect::Write(value) | Effect::Swap { to: value, .. } = step.effect {
                 upcoming.last_overwriter = invoked;
                 upcoming.writes.entry(value).or_default().push(invoked);
                 if let Some(position) = values.position(value) {

@@ -143,6 +143,7 @@ struct MatchesState;
 enum Mismatch {
     /// The event has this term.
     Term(Term),
+    /// The event is impossible in the role that the state has.
     Role,
     /// The event is a vote for this candidate.
     Vote(Server),
@@ -153,7 +154,7 @@ enum Mismatch {
     /// The event says that this entry is committed.
     Commit(Index),
     /// The server's writes show that its log ends with this entry and term.
-    Writes(Index, Term),
+    Writes { index: Index, term: Term },
 }
 
 /// Compares the end of the log in a state with the server's writes. Rule E7 judges votes by the
@@ -168,7 +169,7 @@ fn find_log_mismatch(cx: &Context, server: Server, state: &State) -> Option<Mism
     if agrees || !cx.coverage.shows_logs() {
         return None;
     }
-    Some(Mismatch::Writes(index, term))
+    Some(Mismatch::Writes { index, term })
 }
 
 /// Compares an event with the state after its step: first the term, then the role and the vote,
@@ -268,7 +269,7 @@ impl Mismatch {
                 "for an entry of term {entry_term}, but its log ended with entry {last_index} of \
                  term {last_term}"
             ),
-            Mismatch::Writes(index, written_term) => format!(
+            Mismatch::Writes { index, term: written_term } => format!(
                 "with a log that ends with entry {last_index} of term {last_term}, but its writes \
                  end with entry {index} of term {written_term}"
             ),

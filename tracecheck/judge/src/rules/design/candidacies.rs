@@ -132,6 +132,7 @@ fn check_own_vote(
     };
 
     let previous_vote = vote.cast.replace(at);
+    // Only a second vote is a violation.
     let first = previous_vote?;
     let failure = Failure::new(
         format!("{server} recorded its vote for itself twice in term {term}."),
@@ -218,7 +219,13 @@ A common bug is to keep counting votes after becoming a follower.",
 #[derive(Default)]
 struct OneOutcome {
     /// The last event of each candidacy.
-    candidacies: SortedMap<(Server, Term), (Action, Stamp)>,
+    candidacies: SortedMap<(Server, Term), CandidacyEvent>,
+}
+
+#[derive(Clone, Copy)]
+struct CandidacyEvent {
+    action: Action,
+    at: Stamp,
 }
 
 /// Whether a candidacy whose last event is `last` may continue with `next`.
@@ -235,17 +242,19 @@ impl Rule for OneOutcome {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let action = record.event.action();
+        let event = CandidacyEvent { action, at: record.at };
         let term = match record.event {
             Event::Proposal { term, .. } => {
-                self.candidacies.insert((server, term), (action, record.at));
+                self.candidacies.insert((server, term), event);
                 return;
             }
             // Pre-votes are requested for the term after the current one.
             // A candidate that has given up and asks for pre-votes may still win with late votes.
             Event::PreVoteRequest { term, .. } => {
-                let current = self.candidacies.get_mut(&(server, term.saturating_sub(1)));
-                if let Some((last @ Action::ProposalRejected, _)) = current {
-                    *last = action;
+                if let Some(last) = self.candidacies.get_mut(&(server, term.saturating_sub(1)))
+                    && last.action == Action::ProposalRejected
+                {
+                    last.action = Action::PreVoteRequest;
                 }
                 return;
             }
@@ -256,11 +265,12 @@ impl Rule for OneOutcome {
         };
 
         let name = action.name();
-        let previous_event = self.candidacies.insert((server, term), (action, record.at));
+        let previous_event = self.candidacies.insert((server, term), event);
         let failure = match previous_event {
-            Some((last, _)) if may_follow(last, action) => return tally.met(),
-            Some((last, at)) => {
-                let has_won = matches!(last, Action::ProposalAccepted | Action::CoordElected);
+            Some(last) if may_follow(last.action, action) => return tally.met(),
+            Some(last) => {
+                let has_won =
+                    matches!(last.action, Action::ProposalAccepted | Action::CoordElected);
                 let outcome = if has_won { "won" } else { "given up" };
                 Failure::new(
                     format!(
@@ -269,7 +279,7 @@ impl Rule for OneOutcome {
                     ),
                     format!("{server} should have recorded only one outcome of its candidacy."),
                 )
-                .shown_by(at, format!("has {outcome}"))
+                .shown_by(last.at, format!("has {outcome}"))
             }
             None => Failure::new(
                 format!("{server} recorded {name} for term {term} without a Proposal for it."),

@@ -4,7 +4,7 @@
 //! rules read only one of the descriptions. This rule remembers the first and compares the second
 //! with it. A violation therefore often points to the *recorder*, the code that writes the trace.
 
-use crate::context::{Context, EntryLookup, PerServer, Slot};
+use crate::context::{Context, EntryLookup, PerServer, Slot, TermAndVote};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{message_name, server_or_none};
 use rustc_hash::FxHashMap;
@@ -65,7 +65,8 @@ struct VoteAnswer {
 /// A message, as its Send or its Recv describes it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Message {
-    sent: Stamp,
+    /// Its Send record.
+    sent_at: Stamp,
     kind: Kind,
     to: Server,
     term: Term,
@@ -84,7 +85,7 @@ impl Writes {
     fn check_sync(&self, cx: &Context, server: Server, event: &Event) -> Option<Failure> {
         let Event::Durable { term, voted_for, last_index, .. } = *event else { return None };
         let written = &cx.replica(server)?.written;
-        let (written_term, written_vote) = written.vote;
+        let TermAndVote { term: written_term, voted_for: written_vote } = written.vote;
         let is_new_vote = term == written_term && voted_for.is_some() && voted_for != written_vote;
 
         // Find what the sync claims without a write. A kind of write that the server has never
@@ -93,7 +94,8 @@ impl Writes {
             format!("term {term}")
         } else if self.has_vote && is_new_vote {
             format!("a vote for {} in term {term}", server_or_none(voted_for))
-        } else if self.highest_index?.max(written.log.last()) < last_index
+        } else if let Some(highest_index) = self.highest_index
+            && last_index > highest_index.max(written.log.last())
             && cx.coverage.shows_logs()
         {
             format!("entry {last_index}")
@@ -132,7 +134,7 @@ fn check_indexes(record: &Record, first: Index, entries: &[EntryId]) -> Option<F
 impl Consistent {
     fn note_send(&mut self, sender: Server, message: Message) {
         let sends = self.sends.get_mut(sender);
-        let index = window_index(message.sent);
+        let index = window_index(message.sent_at);
         if sends.len() <= index {
             sends.resize(index + 1, None);
         }
@@ -150,7 +152,7 @@ impl Consistent {
 
     /// Checks a message as it arrived against the record of its sender.
     fn check_arrival(&self, from: Server, arrived: Message) -> Option<Failure> {
-        let Message { sent: cause, kind, to, term } = arrived;
+        let Message { sent_at: cause, kind, to, term } = arrived;
         if cause.node != from.into() {
             return Some(Failure::new(
                 format!("{to} received a message from {from}, but names {cause} as its cause."),
@@ -160,7 +162,7 @@ impl Consistent {
 
         // Compare the message with its Send, unless a later one has taken its place in the window.
         let sent = self.sends.get(from)?.get(window_index(cause)).copied().flatten()?;
-        if sent.sent != cause || sent == arrived {
+        if sent.sent_at != cause || sent == arrived {
             return None;
         }
         let failure = Failure::new(
@@ -180,8 +182,9 @@ impl Consistent {
 
     /// Checks that an answer does not follow the opposite one without a new request.
     fn check_vote(&mut self, cx: &Context, voter: Server, answer: VoteAnswer) -> Option<Failure> {
-        let previous = self.votes.get_mut(voter).replace(answer);
-        let previous = previous?;
+        let last_answer = self.votes.get_mut(voter).replace(answer);
+        // The voter's first answer cannot contradict anything.
+        let previous = last_answer?;
 
         let VoteAnswer { candidate, term, .. } = answer;
         let is_same_request = previous.candidate == candidate
@@ -236,11 +239,11 @@ impl Rule for Consistent {
         let Some(server) = cx.judged(record) else { return };
         let failure = match record.event {
             Event::Send { kind, to, term, .. } => {
-                return self.note_send(server, Message { sent: record.at, kind, to, term });
+                return self.note_send(server, Message { sent_at: record.at, kind, to, term });
             }
             Event::Recv { kind, from, term, .. } => {
-                let Some(sent) = record.cause else { return };
-                self.check_arrival(from, Message { sent, kind, to: server, term })
+                let Some(sent_at) = record.cause else { return };
+                self.check_arrival(from, Message { sent_at, kind, to: server, term })
             }
             Event::VoteConfirm { candidate_server_id: candidate, term, .. }
             | Event::VoteReject { candidate_server_id: candidate, term, .. } => {

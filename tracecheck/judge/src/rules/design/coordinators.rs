@@ -47,25 +47,29 @@ struct Leadership {
 /// Whether the server's state, if it is recorded, shows it as the leader of this term after or
 /// before the current step.
 fn leads_in_step(cx: &Context, server: Server, term: Term, record: &Record) -> bool {
-    let leads = |state: State| state.role == Role::Leader && state.term == term;
-    record.state.is_none_or(leads) || cx.step(server).before.is_some_and(|(state, _)| leads(state))
+    let leads = |state: &State| state.role == Role::Leader && state.term == term;
+    record.state.as_ref().is_none_or(leads) || cx.state_before_step(server).is_some_and(leads)
 }
 
 impl Rule for ActsAsElected {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let at = record.at;
-        let last = self.leaderships.get_mut(server);
+        let last_leadership = self.leaderships.get_mut(server);
 
-        let term = match record.event {
+        // Track when the leadership begins and ends. The other events are actions of a coordinator,
+        // and all but ServerFail name a term.
+        let event_term = match record.event {
             Event::CoordElected { term, .. } => {
-                *last = Some(Leadership { term, elected: at, ended: None });
+                *last_leadership = Some(Leadership { term, elected: at, ended: None });
                 return;
             }
             Event::Proposal { term, .. }
             | Event::VoteConfirm { term, .. }
             | Event::AppendConfirm { term, .. } => {
-                if let Some(leadership) = last.as_mut().filter(|it| it.term < term) {
+                if let Some(leadership) = last_leadership
+                    && leadership.term < term
+                {
                     leadership.ended.get_or_insert(at);
                 }
                 return;
@@ -76,15 +80,19 @@ impl Rule for ActsAsElected {
             _ => None,
         };
 
-        let leadership = last.filter(|it| term.is_none_or(|term| term == it.term));
-        let (problem, witness) = match leadership {
+        // The server must have won that term's election, and must still be the coordinator.
+        let (problem, witness) = match *last_leadership {
             None => ("had not been elected", None),
+            Some(leadership) if event_term.is_some_and(|term| term != leadership.term) => {
+                ("had not been elected", None)
+            }
             Some(Leadership { elected, .. }) if elected.inc != at.inc => {
                 ("had restarted since its election", Some((elected, "elected")))
             }
             // A recorder may note the end of a leadership after the event that ended it.
             Some(_) if record.event.action() == Action::CoordStepDown => return tally.met(),
-            // With a state, the next case allows for the step in which the leadership ends.
+            // Rely on `ended` only if there is no state. The next case uses the state, and also
+            // accepts the step in which the leadership ends.
             Some(Leadership { ended: Some(ended), .. }) if record.state.is_none() => {
                 ("had already moved on to a later term", Some((ended, "in a later term")))
             }
@@ -95,7 +103,7 @@ impl Rule for ActsAsElected {
         };
 
         let name = record.event.action().name();
-        let scope = term.map(|term| format!(" for term {term}")).unwrap_or_default();
+        let scope = event_term.map(|term| format!(" for term {term}")).unwrap_or_default();
         let failure = Failure::new(
             format!("{server} recorded {name}{scope}, but {problem}."),
             format!("Only the current coordinator should record {name}."),

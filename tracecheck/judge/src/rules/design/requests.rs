@@ -19,9 +19,15 @@ pub(crate) fn order_only() -> Box<dyn Rule> {
 struct RequestOrder {
     /// The incarnation in which a server last received an operation.
     arrivals: FxHashMap<(Server, Op), u32>,
-    /// The record in which one server first forwarded an operation to another, by sender, receiver
-    /// and operation.
-    forwards: FxHashMap<(Server, Server, Op), Stamp>,
+    /// The record in which one server first forwarded an operation to another.
+    forwards: FxHashMap<Forward, Stamp>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Forward {
+    from: Server,
+    to: Server,
+    op: Op,
 }
 
 impl RequestOrder {
@@ -41,14 +47,10 @@ impl RequestOrder {
     }
 
     /// Checks that `from` recorded forwarding `op` before `to` recorded its arrival.
-    fn check_forwarded(
-        &self,
-        cx: &Context,
-        (from, to, op): (Server, Server, Op),
-        record: &Record,
-    ) -> Option<Failure> {
-        let forward = self.forwards.get(&(from, to, op)).copied();
-        if forward.is_some_and(|forward| cx.order.happens_before(forward, record.at)) {
+    fn check_forwarded(&self, cx: &Context, forward: Forward, record: &Record) -> Option<Failure> {
+        let Forward { from, to, op } = forward;
+        let sent_at = self.forwards.get(&forward).copied();
+        if sent_at.is_some_and(|sent_at| cx.order.happens_before(sent_at, record.at)) {
             return None;
         }
 
@@ -60,7 +62,7 @@ impl RequestOrder {
             ),
             format!("{from} should have recorded that it forwarded {op} before sending it."),
         );
-        Some(failure.shown_by_all(forward.map(|at| (at, "a request that had not arrived yet"))))
+        Some(failure.shown_by_all(sent_at.map(|at| (at, "a request that had not arrived yet"))))
     }
 }
 
@@ -74,10 +76,10 @@ impl Rule for RequestOrder {
             }
             Event::PutFwdRecvd { op, from } | Event::GetFwdRecvd { op, from } => {
                 self.arrivals.insert((server, op), record.at.inc);
-                self.check_forwarded(cx, (from, server, op), record)
+                self.check_forwarded(cx, Forward { from, to: server, op }, record)
             }
             Event::PutFwd { op, to } | Event::GetFwd { op, to } => {
-                self.forwards.entry((server, to, op)).or_insert(record.at);
+                self.forwards.entry(Forward { from: server, to, op }).or_insert(record.at);
                 self.check_received(server, op, record)
             }
             Event::PutResult { op, .. } | Event::GetResult { op, .. } => {

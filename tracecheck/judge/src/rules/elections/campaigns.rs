@@ -29,12 +29,19 @@ TimeoutNow.",
 #[derive(Default)]
 struct ValidCampaigns {
     /// The first pre-vote of each server, keyed by term and candidate.
-    pre_votes: SortedMap<(Term, Server), Vec<(Server, Stamp)>>,
+    pre_votes: SortedMap<(Term, Server), Vec<PreVote>>,
+}
+
+/// A PreVoteConfirm record.
+#[derive(Clone, Copy)]
+struct PreVote {
+    voter: Server,
+    at: Stamp,
 }
 
 /// Checks that the candidate is a voter, or may still be needed as one.
 fn check_voter(cx: &Context, server: Server, term: Term, commit_index: u64) -> Option<Failure> {
-    let period = &cx.members.used_in_step(server)[0];
+    let period = cx.members.at_step_start(server);
     if period.configuration.is_voter(server) || period.index > commit_index {
         return None;
     }
@@ -65,11 +72,11 @@ impl ValidCampaigns {
 
         // Count the pre-votes that had reached the candidate.
         let pre_votes = self.pre_votes.get(&(term, server)).into_iter().flatten();
-        let received = pre_votes.filter(|(_, pre_vote)| cx.order.happens_before(*pre_vote, at));
-        for (voter, _) in received.clone() {
-            granted.insert(*voter);
+        let received = pre_votes.filter(|pre_vote| cx.order.happens_before(pre_vote.at, at));
+        for pre_vote in received.clone() {
+            granted.insert(pre_vote.voter);
         }
-        let shortfall = cx.members.used_in_step(server)[0].configuration.shortfall(&granted)?;
+        let shortfall = cx.members.at_step_start(server).configuration.shortfall(&granted)?;
 
         let mut failure = Failure::new(
             format!(
@@ -81,10 +88,13 @@ impl ValidCampaigns {
                 "{server} should have waited until a quorum had granted pre-votes for that term."
             ),
         );
-        for &(voter, pre_vote) in received {
-            let note =
-                if shortfall.counts(voter) { "a pre-vote" } else { "not one of these voters" };
-            failure = failure.shown_by(pre_vote, note);
+        for pre_vote in received {
+            let note = if shortfall.counts(pre_vote.voter) {
+                "a pre-vote"
+            } else {
+                "not one of these voters"
+            };
+            failure = failure.shown_by(pre_vote.at, note);
         }
         Some(failure)
     }
@@ -97,8 +107,8 @@ impl Rule for ValidCampaigns {
             Event::Proposal { term, .. } => term,
             Event::PreVoteConfirm { candidate_server_id, term, .. } => {
                 let pre_votes = self.pre_votes.get_or_default((term, candidate_server_id));
-                if pre_votes.iter().all(|(voter, _)| *voter != server) {
-                    pre_votes.push((server, record.at));
+                if pre_votes.iter().all(|pre_vote| pre_vote.voter != server) {
+                    pre_votes.push(PreVote { voter: server, at: record.at });
                 }
                 return;
             }

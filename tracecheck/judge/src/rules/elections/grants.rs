@@ -1,6 +1,6 @@
 //! Granting votes (E7) and refusing them (E10).
 
-use crate::context::{Context, VoteRequest};
+use crate::context::{Context, RecordedState, TermAndVote, VoteRequest};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{candidate_name, describe_log_end};
 use tracecheck_schema::{Action, Event, Record, RejectReason, Role, Server, Stamp, State, Term};
@@ -11,22 +11,24 @@ fn has_recent_enough_log(candidate: &State, voter: &State) -> bool {
     (candidate.last_term, candidate.last_index) >= (voter.last_term, voter.last_index)
 }
 
-/// Returns the candidate's state when it requested the vote, and the record that shows it.
-fn candidate_log(
+/// Returns the candidate's state when it requested the vote. If the trace does not show it,
+/// reports the obligation as unknown.
+fn state_at_request(
     cx: &Context,
     voter: Server,
     term: Term,
     candidate: Server,
     tally: &mut Tally,
-) -> Option<(State, Stamp)> {
+) -> Option<RecordedState> {
     let Some(VoteRequest { at, state }) = cx.answered_request(voter, term, candidate) else {
         tally.unknown(|| format!("the RequestVote from {candidate} for term {term} is missing"));
         return None;
     };
-    if state.is_none() {
+    let Some(state) = state else {
         tally.unknown(|| format!("{at} (VoteRequest) has no state"));
-    }
-    Some((state?, at))
+        return None;
+    };
+    Some(RecordedState { state, at })
 }
 
 pub(crate) const E7: RuleInfo = RuleInfo {
@@ -60,7 +62,7 @@ impl Rule for UpToDate {
             return;
         }
 
-        let (Some(state), Some((before, _))) = (record.state, cx.step(voter).before) else {
+        let (Some(state), Some(before)) = (record.state, cx.state_before_step(voter)) else {
             return tally.unknown(|| match record.state {
                 None => stateless(record),
                 Some(_) => format!("no record before {} shows the state of {voter}", record.at),
@@ -73,8 +75,8 @@ impl Rule for UpToDate {
             return;
         }
 
-        let Some((candidate_state, requested_at)) =
-            candidate_log(cx, voter, term, candidate, tally)
+        let Some(RecordedState { state: candidate_state, at: requested_at }) =
+            state_at_request(cx, voter, term, candidate, tally)
         else {
             return;
         };
@@ -156,7 +158,7 @@ impl RefusedVote<'_> {
 
     /// Returns the vote that the voter had before this step, if it was then in an earlier term.
     fn vote_in_earlier_term(&self) -> Option<Server> {
-        let (before, _) = self.cx.step(self.voter).before?;
+        let before = self.cx.state_before_step(self.voter)?;
         if before.term < self.term { before.voted_for } else { None }
     }
 
@@ -177,13 +179,18 @@ impl RefusedVote<'_> {
     }
 
     /// Whether any of the reasons is valid for the refusal at `at`. Each check returns `None` if
-    /// its reason is valid, and a log that the trace does not show may have been behind.
+    /// its reason is valid.
     fn has_any_reason(&self, at: Stamp) -> bool {
-        let request = self.cx.answered_request(self.voter, self.term, self.candidate);
-        let log = request.and_then(|request| Some((request.state?, request.at)));
+        // If the trace does not show the candidate's log, it may have been behind.
+        let may_be_behind = match self.cx.answered_request(self.voter, self.term, self.candidate) {
+            Some(VoteRequest { state: Some(state), .. }) => {
+                !has_recent_enough_log(&state, &self.voter_state)
+            }
+            _ => true,
+        };
         self.check_higher_term().is_none()
             || self.check_other_vote().is_none()
-            || log.and_then(|log| self.check_log_behind(log)).is_none()
+            || may_be_behind
             || self.check_live_leader().is_none()
             || self.check_not_voter("to vote", at).is_none()
     }
@@ -204,9 +211,12 @@ impl RefusedVote<'_> {
         let mut votes = self.cx.voted_for(self.term, self.voter);
         // A vote from an earlier incarnation may appear only in the restored state.
         let restored = self.cx.server(self.voter).and_then(|view| view.restored_vote);
-        let voted_for_other = votes.any(|(to, _)| to != self.candidate)
-            || restored.is_some_and(|(term, to)| term == self.term && to != self.candidate);
-        if voted_for_other {
+        let restored_other_vote = matches!(
+            restored,
+            Some(TermAndVote { term, voted_for: Some(to) })
+                if term == self.term && to != self.candidate
+        );
+        if restored_other_vote || votes.any(|(to, _)| to != self.candidate) {
             return None;
         }
 
@@ -226,7 +236,8 @@ impl RefusedVote<'_> {
     }
 
     /// Checks that the candidate's log was less up to date than the voter's.
-    fn check_log_behind(&self, (candidate_state, requested_at): (State, Stamp)) -> Option<Failure> {
+    fn check_log_behind(&self, request: RecordedState) -> Option<Failure> {
+        let RecordedState { state: candidate_state, at: requested_at } = request;
         if !has_recent_enough_log(&candidate_state, &self.voter_state) {
             return None;
         }
@@ -255,7 +266,7 @@ impl RefusedVote<'_> {
                 || self.voter_state.role == Role::Candidate
                     && term.checked_add(1) == Some(self.voter_state.term)
         };
-        let has_live_leader = view.last_leader_contact.is_some_and(|(term, _)| is_current(term));
+        let has_live_leader = view.heard_leader_term.is_some_and(is_current);
         if self.voter_state.role == Role::Leader || has_live_leader {
             return None;
         }
@@ -285,9 +296,10 @@ impl RefusedVote<'_> {
             );
         }
 
+        // Use the candidate's configuration as of its last record that preceded the refusal.
         let seen = cx.order.seen(at, candidate.into());
-        let known = cx.members.used_between(candidate, seen, seen).last()?;
-        if !known.configuration.is_voter(voter) {
+        let period = cx.members.used_between(candidate, seen, seen).last()?;
+        if !period.configuration.is_voter(voter) {
             return None;
         }
         Some(Failure::new(
@@ -327,11 +339,12 @@ impl Rule for ValidRefusals {
             None => Some(refusal.missing_reason_failure()),
             Some(RejectReason::HigherTerm) => refusal.check_higher_term(),
             Some(RejectReason::OtherVote) => refusal.check_other_vote(),
-            Some(RejectReason::LogBehind) => match candidate_log(cx, voter, term, candidate, tally)
-            {
-                None => return,
-                Some(log) => refusal.check_log_behind(log),
-            },
+            Some(RejectReason::LogBehind) => {
+                let Some(request) = state_at_request(cx, voter, term, candidate, tally) else {
+                    return;
+                };
+                refusal.check_log_behind(request)
+            }
             Some(RejectReason::LiveLeader) => refusal.check_live_leader(),
             Some(RejectReason::NotVoter) => refusal.check_not_voter(action, record.at),
         };

@@ -1,6 +1,6 @@
 //! Messages from an older term have no effect (E9).
 
-use crate::context::{Context, Step};
+use crate::context::{Context, Inbox, RecordedState, Step};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{join_and, message_name, role_name, server_or_none, timer_name};
 use raftlab_types::sorted::SortedMap;
@@ -31,12 +31,11 @@ an earlier term; stepping down because of an old message.",
 
 #[derive(Default)]
 struct IgnoresStaleMessages {
-    /// The terms of unanswered vote requests, keyed by voter, incarnation and candidate. Replies
-    /// are sent in the order the requests arrived.
-    requests: SortedMap<(Server, u32, Server), VecDeque<Term>>,
+    /// The terms of unanswered vote requests. Replies are sent in the order the requests arrived.
+    requests: SortedMap<Inbox, VecDeque<Term>>,
     /// Replies that carry the voter's own, lower term, mapped to the term of the request that they
     /// answer.
-    answers: FxHashMap<Stamp, Term>,
+    request_terms: FxHashMap<Stamp, Term>,
 }
 
 impl IgnoresStaleMessages {
@@ -45,15 +44,15 @@ impl IgnoresStaleMessages {
         let Some(voter) = record.server() else { return };
         match record.event {
             Event::Recv { kind: Kind::VoteRequest, from, term, .. } => {
-                self.requests.get_or_default((voter, record.at.inc, from)).push_back(term);
+                self.requests.get_or_default(Inbox::new(voter, record, from)).push_back(term);
             }
             Event::Send { kind: Kind::VoteReply, to, term, .. } => {
-                let requests = self.requests.get_mut(&(voter, record.at.inc, to));
+                let requests = self.requests.get_mut(&Inbox::new(voter, record, to));
                 let requested_term = requests.and_then(VecDeque::pop_front);
                 if let Some(requested_term) = requested_term
                     && requested_term > term
                 {
-                    self.answers.insert(record.at, requested_term);
+                    self.request_terms.insert(record.at, requested_term);
                 }
             }
             _ => {}
@@ -79,13 +78,14 @@ impl Rule for IgnoresStaleMessages {
         let mut term = *term;
         if *kind == Kind::VoteReply
             && let Some(cause) = record.cause
-            && let Some(request_term) = self.answers.get(&cause)
+            && let Some(request_term) = self.request_terms.get(&cause)
         {
             term = *request_term;
         }
 
         let step = cx.step(server);
-        let (Some((before, at)), Some(after)) = (step.before, record.state) else {
+        let (Some(RecordedState { state: before, at }), Some(after)) = (step.before, record.state)
+        else {
             return tally.unknown(|| match record.state {
                 None => stateless(record),
                 Some(_) => format!("no record before {} shows the state of {server}", record.at),
@@ -150,9 +150,10 @@ fn check_rejected(server: Server, record: &Record, tally: &mut Tally) {
         Event::AppendConfirm { to, term, .. } => (Kind::AppendRequest, to, term),
         _ => return,
     };
-    let Some(State { term: own_term, .. }) = record.state.filter(|state| state.term > term) else {
+    let Some(State { term: own_term, .. }) = record.state else { return };
+    if term >= own_term {
         return;
-    };
+    }
 
     let failure = Failure::new(
         format!(

@@ -29,34 +29,43 @@ struct MonotonicTerms {
     servers: PerServer<ServerTerms>,
 }
 
-/// The terms of one server, each with the first record that shows it.
+/// A term, and the first record that shows it.
+#[derive(Clone, Copy)]
+struct SeenTerm {
+    term: Term,
+    at: Stamp,
+}
+
+/// The terms of one server.
 #[derive(Default)]
 struct ServerTerms {
     /// The last term seen in the current incarnation.
-    last: Option<(Term, Stamp)>,
+    last: Option<SeenTerm>,
     /// The highest term that must survive a restart.
-    persistent: Option<(Term, Stamp)>,
+    persistent: Option<SeenTerm>,
     /// The last term in which it became a candidate in this incarnation.
-    proposed: Option<(Term, Stamp)>,
+    proposed: Option<SeenTerm>,
 }
 
 impl Rule for MonotonicTerms {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
-        let durable = matches!(record.event, Event::Durable { .. });
-        if (record.state.is_none() && !durable) || !cx.is_judged(server) {
+        let is_sync = matches!(record.event, Event::Durable { .. });
+        if (record.state.is_none() && !is_sync) || !cx.is_judged(server) {
             return;
         }
 
-        let server_state = self.servers.get_mut(server);
+        let terms = self.servers.get_mut(server);
         // A crash can lose a term that was not on disk yet. Across restarts, only the persistent
         // term is compared.
-        server_state.last.take_if(|(_, at)| at.inc != record.at.inc);
-        server_state.proposed.take_if(|(_, at)| at.inc != record.at.inc);
+        terms.last.take_if(|seen| seen.at.inc != record.at.inc);
+        terms.proposed.take_if(|seen| seen.at.inc != record.at.inc);
 
         // Within an incarnation, the term never decreases.
         if let Some(state) = record.state {
-            if let Some((last, at)) = server_state.last.filter(|(last, _)| *last > state.term) {
+            if let Some(SeenTerm { term: last, at }) = terms.last
+                && last > state.term
+            {
                 let failure = Failure::new(
                     format!("{server} went back from term {last} to term {}.", state.term),
                     format!("{server} should have stayed in term {last}."),
@@ -64,20 +73,20 @@ impl Rule for MonotonicTerms {
                 let failure = failure.shown_by(at, format!("term {last}"));
                 return tally.fail(failure.shown_by(record.at, "a lower term"));
             }
-            if server_state.last.is_none_or(|(last, _)| last < state.term) {
-                server_state.last = Some((state.term, record.at));
+            if terms.last.is_none_or(|last| last.term < state.term) {
+                terms.last = Some(SeenTerm { term: state.term, at: record.at });
                 tally.met();
             }
         }
 
-        server_state.check_persistent_term(cx, server, record, tally);
+        terms.check_persistent_term(cx, server, record, tally);
         match record.event {
             Event::Proposal { term, .. } => {
-                server_state.check_new_term(cx, server, term, record, tally);
-                server_state.proposed = Some((term, record.at));
+                terms.check_new_term(cx, server, term, record, tally);
+                terms.proposed = Some(SeenTerm { term, at: record.at });
             }
             Event::VoteRequest { term, .. } => {
-                server_state.check_proposed(cx, server, term, record, tally)
+                terms.check_proposed(cx, server, term, record, tally)
             }
             _ => {}
         }
@@ -94,20 +103,22 @@ impl ServerTerms {
         record: &Record,
         tally: &mut Tally,
     ) {
-        let restored = matches!(record.event, Event::ServerStart { .. });
+        let is_start = matches!(record.event, Event::ServerStart { .. });
         let term = match (&record.event, record.state) {
             (Event::Durable { term, .. }, _) if cx.real_disks => *term,
-            (_, Some(state)) if restored || !cx.real_disks => state.term,
+            (_, Some(state)) if is_start || !cx.real_disks => state.term,
             _ => return,
         };
 
-        if let Some((highest, at)) = self.persistent.filter(|(highest, _)| *highest > term) {
-            let message = if restored && cx.real_disks {
+        if let Some(SeenTerm { term: highest, at }) = self.persistent
+            && highest > term
+        {
+            let message = if is_start && cx.real_disks {
                 format!(
                     "{server} restarted in term {term}, even though it had stored term {highest} \
                      on disk."
                 )
-            } else if restored {
+            } else if is_start {
                 format!(
                     "{server} restarted in term {term}, even though it had already reached term \
                      {highest}."
@@ -122,8 +133,8 @@ impl ServerTerms {
             return tally.fail(failure.shown_by(record.at, "a lower term"));
         }
 
-        if self.persistent.is_none_or(|(highest, _)| highest < term) {
-            self.persistent = Some((term, record.at));
+        if self.persistent.is_none_or(|highest| highest.term < term) {
+            self.persistent = Some(SeenTerm { term, at: record.at });
         }
     }
 
@@ -136,19 +147,22 @@ impl ServerTerms {
         record: &Record,
         tally: &mut Tally,
     ) {
-        if self.proposed.is_some_and(|(proposed, _)| proposed == term) {
+        if self.proposed.is_some_and(|proposed| proposed.term == term) {
             return;
         }
 
-        let failure = Failure::new(
+        let mut failure = Failure::new(
             format!(
                 "{server} requested votes in term {term} without starting a new term for the \
                  election."
             ),
             format!("{server} should have incremented its term and become a candidate first."),
         );
-        let before = cx.step(server).before.filter(|(state, _)| state.term == term);
-        let failure = failure.shown_by_all(before.map(|(_, at)| (at, format!("in term {term}"))));
+        if let Some(before) = cx.step(server).before
+            && before.state.term == term
+        {
+            failure = failure.shown_by(before.at, format!("in term {term}"));
+        }
         let failure = failure.shown_by(record.at, "requests votes");
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Proposal", failure);
     }
@@ -166,14 +180,14 @@ impl ServerTerms {
         let step = cx.step(server);
 
         // Look for a record that shows that the server already knew the term.
-        let (at, note) = if let Some((proposed_term, at)) = self.proposed
-            && proposed_term >= term
+        let (at, note) = if let Some(proposed) = self.proposed
+            && proposed.term >= term
         {
-            (at, "had been a candidate in this or a later term")
-        } else if let Some((before, at)) = step.before
-            && before.term >= term
+            (proposed.at, "had been a candidate in this or a later term")
+        } else if let Some(before) = step.before
+            && before.state.term >= term
         {
-            (at, "was already in this or a later term")
+            (before.at, "was already in this or a later term")
         } else if let Trigger::Message { kind, term: message_term, .. } = step.trigger
             && message_term >= term
             && !matches!(kind, Kind::PreVoteRequest | Kind::PreVoteReply)
@@ -257,28 +271,28 @@ fn check_stepped_down(
     server: Server,
     from: Server,
     term: Term,
-    now: State,
+    after: State,
 ) -> Option<Failure> {
-    let (before, _) = cx.step(server).before.filter(|(before, _)| before.term < term)?;
-    let actual = match now.role {
+    let before = cx.state_before_step(server).filter(|before| before.term < term)?;
+    let role = match after.role {
         Role::Leader => "leader",
         Role::Candidate => "candidate",
         Role::Follower | Role::PreCandidate => return None,
     };
 
-    if now.term != term || now.role != before.role {
+    if after.term != term || after.role != before.role {
         return None;
     }
     let failure = Failure::new(
         format!(
-            "{server}, the {actual} of term {}, received the higher term {term} from {from}, but \
-             remained {actual} in that term.",
+            "{server}, the {role} of term {}, received the higher term {term} from {from}, but \
+             remained {role} in that term.",
             before.term
         ),
         format!("{server} should have become a follower in term {term}."),
     );
     // The term could then have two leaders.
-    Some(failure.with_data_loss(now.role == Role::Leader))
+    Some(failure.with_data_loss(after.role == Role::Leader))
 }
 
 impl Rule for AdoptsHigherTerms {

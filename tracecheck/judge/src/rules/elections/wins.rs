@@ -6,7 +6,7 @@ use crate::quorum::{ServerSet, Shortfall};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{candidate_name, in_parentheses, message_name};
 use raftlab_types::sorted::SortedMap;
-use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term};
+use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, Term};
 
 pub(crate) const E4: RuleInfo = RuleInfo {
     id: "E4",
@@ -58,9 +58,9 @@ impl Rule for WinsWithQuorum {
 
         // Count the votes that had reached the winner, in the configuration with which its step
         // began. One that it appends in the same step did not apply to the election.
-        let configuration = &cx.members.used_in_step(server)[0].configuration;
+        let configuration = &cx.members.at_step_start(server).configuration;
         let mut granted = ServerSet::default();
-        let mut responders = Vec::new();
+        let mut voters = Vec::new();
         let mut notes = Vec::new();
         for vote in cx.votes(term, server) {
             // With real disks, another server's vote counts from when it is sent, because a crash
@@ -73,8 +73,8 @@ impl Rule for WinsWithQuorum {
                 "not a voter, so this vote does not count".to_owned()
             } else {
                 granted.insert(vote.voter);
-                responders.push(vote.voter);
-                format!("vote {} for {}", responders.len(), candidate_name(vote.voter, server))
+                voters.push(vote.voter);
+                format!("vote {} for {}", voters.len(), candidate_name(vote.voter, server))
             };
             notes.push((vote.at, note));
         }
@@ -83,7 +83,7 @@ impl Rule for WinsWithQuorum {
             return tally.met();
         };
 
-        let failure = too_few_votes(server, term, &responders, &shortfall)
+        let failure = too_few_votes(server, term, &voters, &shortfall)
             .shown_by_all(notes)
             .shown_by_all(reply_without_vote(cx, server, term))
             .shown_by(record.at, "declares itself the winner");
@@ -157,8 +157,15 @@ A common bug is to count the vote but not become the leader until the next timer
 
 #[derive(Default)]
 struct BecomesLeader {
-    /// The term and the record of each server's ProposalAccepted, until its CoordElected follows.
-    pending: PerServer<Option<(Term, Stamp)>>,
+    /// Each server's win, until its CoordElected follows.
+    pending: PerServer<Option<Win>>,
+}
+
+/// A ProposalAccepted record.
+#[derive(Clone, Copy)]
+struct Win {
+    term: Term,
+    at: Stamp,
 }
 
 impl Rule for BecomesLeader {
@@ -170,32 +177,32 @@ impl Rule for BecomesLeader {
 
         let Some(server) = cx.judged(record) else { return };
         let pending = self.pending.get_mut(server);
-        let before = pending.filter(|(_, at)| at.inc == record.at.inc);
+        if let Event::ProposalAccepted { term, .. } = record.event {
+            *pending = Some(Win { term, at: record.at });
+            return;
+        }
 
+        // Only a server that has just won, and has not restarted since, has an obligation.
+        let Some(Win { term, at }) = *pending else { return };
+        if at.inc != record.at.inc {
+            *pending = None;
+            return;
+        }
+
+        // It must record CoordElected before it does anything else.
         let action = match record.event {
-            Event::ProposalAccepted { term, .. } => {
-                *pending = Some((term, record.at));
-                return;
-            }
-            Event::CoordElected { term, .. } => {
-                if before.is_some_and(|(won_term, _)| won_term == term) {
+            Event::CoordElected { term: elected_term, .. } => {
+                if elected_term == term {
                     *pending = None;
                     tally.met();
                 }
-                return;
-            }
-            // Most records belong to servers that have not just won.
-            _ if before.is_none() => {
-                *pending = None;
                 return;
             }
             Event::Recv { kind, from, .. } => format!("handled {} from {from}", message_name(kind)),
             Event::CoordFail { .. } => "had an election timeout".to_owned(),
             _ => "became a candidate again".to_owned(),
         };
-
         *pending = None;
-        let Some((term, at)) = before else { return };
 
         let failure = Failure::new(
             format!(
@@ -233,8 +240,8 @@ electing a new leader.",
 
 #[derive(Default)]
 struct OneLeader {
-    /// The first server that was elected in each term, and its CoordElected.
-    elected: SortedMap<Term, (Server, Stamp)>,
+    /// The first CoordElected of each term.
+    elected: SortedMap<Term, Stamp>,
     /// The election timeout that ended a term's leadership on the leader itself.
     step_down_timeouts: SortedMap<(Server, Term), Stamp>,
 }
@@ -249,9 +256,10 @@ fn check_sender_is_leader(
     record: &Record,
     tally: &mut Tally,
 ) {
-    let before = cx.step(server).before.map(|(state, _)| state);
-    let is_leader = |state: Option<State>| state.is_none_or(|state| state.role == Role::Leader);
-    if !cx.is_judged(server) || is_leader(record.state) || is_leader(before) {
+    // A state that the trace does not show counts in the sender's favour.
+    let is_leader = record.state.is_none_or(|state| state.role == Role::Leader);
+    let was_leader = cx.state_before_step(server).is_none_or(|state| state.role == Role::Leader);
+    if !cx.is_judged(server) || is_leader || was_leader {
         return;
     }
 
@@ -302,7 +310,7 @@ impl Rule for OneLeader {
                 // Note a leader that starts an election: it has forgotten to stop its timer.
                 let is_campaigning = record.state.is_some_and(|state| state.role != Role::Follower);
                 if is_campaigning
-                    && let Some((state, _)) = cx.step(server).before
+                    && let Some(state) = cx.state_before_step(server)
                     && state.role == Role::Leader
                 {
                     self.step_down_timeouts.insert((server, state.term), record.at);
@@ -313,15 +321,16 @@ impl Rule for OneLeader {
         };
 
         // Record a scripted server's election too: it can conflict with a judged server's.
-        let &mut (first, at) = self.elected.get_or_insert_with(term, || (server, record.at));
+        let first_election = *self.elected.get_or_insert_with(term, || record.at);
         if !cx.is_judged(server) {
             return;
         }
-        if at == record.at {
+        if first_election == record.at {
             return tally.met();
         }
 
-        let failure = if first == server {
+        let first = first_election.node;
+        let failure = if first == record.at.node {
             Failure::new(
                 format!("{server} was elected twice in term {term}."),
                 format!("{server} should have started a new term for the second election."),
@@ -333,6 +342,8 @@ impl Rule for OneLeader {
                  may have counted a vote that it did not get.",
             )
         };
-        tally.fail(failure.shown_by(at, "elected first").shown_by(record.at, "elected second"));
+        tally.fail(
+            failure.shown_by(first_election, "elected first").shown_by(record.at, "elected second"),
+        );
     }
 }

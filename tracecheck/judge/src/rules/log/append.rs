@@ -102,7 +102,7 @@ struct ReplacesOnConflict;
 /// What the leader has at the first index that a follower replaces.
 enum LeaderEntry {
     /// An entry with this term, and the request's record, if there is one.
-    Term(Term, Option<Stamp>),
+    Entry { term: Term, request: Option<Stamp> },
     /// The request does not cover this index.
     NotCovered(Stamp),
     /// The request is not recorded, and the written entries end before this index.
@@ -123,14 +123,14 @@ fn leader_entry(
     unchanged: usize,
 ) -> LeaderEntry {
     let written = match entries.first() {
-        Some(EntryId(_, term, _)) => LeaderEntry::Term(*term, None),
+        Some(EntryId(_, term, _)) => LeaderEntry::Entry { term: *term, request: None },
         None if unchanged > 0 => LeaderEntry::Nothing,
         None => LeaderEntry::Undecided,
     };
 
     match cx.current_request(server) {
         Some((_, RequestLookup::Request(request))) => match request.term_at(from) {
-            Some(term) => LeaderEntry::Term(term, Some(request.at)),
+            Some(term) => LeaderEntry::Entry { term, request: Some(request.at) },
             None => LeaderEntry::NotCovered(request.at),
         },
         // Without the request, the write itself is the only evidence.
@@ -162,29 +162,28 @@ impl Rule for ReplacesOnConflict {
         let unchanged = count_unchanged(replaced, entries);
         let Some(old) = replaced.slots.get(unchanged) else { return tally.met() };
 
+        // From here on, consider only the part of the write that changes the log.
         let entries = &entries[unchanged..];
+        let first_written = entries.first().map(Slot::from);
         let last = *from + replaced.slots.len() as Index - 1;
         let from = *from + unchanged as Index;
         let range = format_range(from, last);
 
         // Accept the write if the leader's entry conflicts with the first replaced one.
         let (reason, request) = match leader_entry(cx, server, from, entries, unchanged) {
-            LeaderEntry::Term(term, _) if term != old.term => return tally.met(),
+            LeaderEntry::Entry { term, .. } if term != old.term => return tally.met(),
             // The same term with a different operation is also a conflict. L5 reports it.
-            LeaderEntry::Term(term, _)
-                if entries
-                    .first()
-                    .map(Slot::from)
-                    .is_some_and(|new| new.term == term && new != *old) =>
+            LeaderEntry::Entry { term, .. }
+                if first_written.is_some_and(|new| new.term == term && new != *old) =>
             {
                 return tally.met();
             }
-            LeaderEntry::Term(term, at) => (
+            LeaderEntry::Entry { term, request } => (
                 format!(
                     "even though there was no conflict: the leader's entry {from} also has term \
                      {term}"
                 ),
-                at.map(|at| (at, format!("contains entry {from} of term {term}"))),
+                request.map(|at| (at, format!("contains entry {from} of term {term}"))),
             ),
             LeaderEntry::NotCovered(at) => (
                 format!("even though the request it was handling does not cover entry {from}"),

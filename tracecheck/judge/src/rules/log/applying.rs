@@ -1,6 +1,6 @@
 //! Committed entries are applied in order, exactly once (L8).
 
-use crate::context::{Context, EntryLookup, PerServer};
+use crate::context::{Context, EntryLookup, NO_OP, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use std::collections::BTreeSet;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp};
@@ -55,22 +55,28 @@ struct AppliesInOrder {
 /// The progress of one incarnation of a server.
 #[derive(Default)]
 struct Progress {
-    /// The commit index, and the first record that shows it.
-    committed: Option<(Index, Stamp)>,
+    committed: Option<CommitIndex>,
     /// The last index that was passed to the service, as an entry or in a snapshot.
     applied: Index,
     /// The last record that applied an entry or a snapshot.
-    last: Option<Stamp>,
-    /// The number of heartbeats sent or received since `last` while a committed entry was waiting
-    /// to be applied.
+    applied_at: Option<Stamp>,
+    /// The number of heartbeats sent or received since `applied_at` while a committed entry was
+    /// waiting to be applied.
     heartbeats_waited: u32,
     /// The earliest time at which a message counts as the next of those heartbeats.
     next_heartbeat_ns: u64,
     /// No entry up to this index is waiting to be applied.
     drained_upto: Index,
-    /// The entries after `applied` that are not passed to the service. Tracked separately because
+    /// The no-ops after `applied`, which are not passed to the service. Tracked separately because
     /// the step that applies a later entry may already have compacted them away.
-    internal_entries: BTreeSet<Index>,
+    no_ops: BTreeSet<Index>,
+}
+
+/// A commit index, and the first record that shows it.
+#[derive(Clone, Copy)]
+struct CommitIndex {
+    index: Index,
+    at: Stamp,
 }
 
 impl Progress {
@@ -80,10 +86,10 @@ impl Progress {
         // has the entries, so they may have been passed over.
         self.drained_upto = self.drained_upto.min(from - 1);
 
-        drop(self.internal_entries.split_off(&from));
+        drop(self.no_ops.split_off(&from));
         for &EntryId(index, _, operation) in entries {
-            if operation == 0 && index > self.applied {
-                self.internal_entries.insert(index);
+            if operation == NO_OP && index > self.applied {
+                self.no_ops.insert(index);
             }
         }
     }
@@ -91,7 +97,7 @@ impl Progress {
     /// Notes that the record `at` passed everything up to `index` to the service.
     fn note_applied(&mut self, index: Index, at: Stamp) {
         self.applied = index;
-        self.last = Some(at);
+        self.applied_at = Some(at);
         self.heartbeats_waited = 0;
     }
 
@@ -101,7 +107,7 @@ impl Progress {
         let commit_index = state.commit_index;
 
         match self.committed {
-            Some((old, at)) if old > commit_index => {
+            Some(CommitIndex { index: old, at }) if old > commit_index => {
                 let failure = Failure::new(
                     format!("{server} moved its commit index back from {old} to {commit_index}."),
                     format!("{server} should have kept its commit index at {old}."),
@@ -109,8 +115,8 @@ impl Progress {
                 let failure = failure.shown_by(at, format!("commit index {old}"));
                 tally.fail(failure.shown_by(record.at, "a lower commit index"));
             }
-            Some((old, _)) if old == commit_index => {}
-            _ => self.committed = Some((commit_index, record.at)),
+            Some(previous) if previous.index == commit_index => {}
+            _ => self.committed = Some(CommitIndex { index: commit_index, at: record.at }),
         }
     }
 
@@ -122,7 +128,7 @@ impl Progress {
         record: &Record,
         tally: &mut Tally,
     ) {
-        let Some((committed, at)) = self.committed else { return };
+        let Some(CommitIndex { index: committed, at }) = self.committed else { return };
         let done_upto = self.drained_upto.max(self.applied);
         if committed <= done_upto {
             return;
@@ -131,8 +137,9 @@ impl Progress {
 
         // Find the first committed entry that is waiting.
         let mut unapplied = done_upto + 1..=committed.min(log.last());
-        // A no-op (operation 0) is never applied, so it cannot be overdue.
-        let is_operation = |at| matches!(at, EntryLookup::Entry(slot) if slot.operation != 0);
+        // A no-op is never applied, so it cannot be overdue.
+        let is_operation =
+            |entry| matches!(entry, EntryLookup::Entry(slot) if slot.operation != NO_OP);
         let Some(index) = unapplied.find(|index| is_operation(log.at(*index))) else {
             self.drained_upto = committed;
             self.heartbeats_waited = 0;
@@ -180,11 +187,11 @@ impl Progress {
     ) {
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
 
-        // Move past the entry, and take the internal entries up to it out of the set.
+        // Move past the entry, and take the no-ops up to it out of the set.
         let applied = self.applied;
-        let last = self.last;
-        let later_entries = self.internal_entries.split_off(&index.saturating_add(1));
-        let internal_entries = std::mem::replace(&mut self.internal_entries, later_entries);
+        let applied_at = self.applied_at;
+        let later_no_ops = self.no_ops.split_off(&index.saturating_add(1));
+        let no_ops = std::mem::replace(&mut self.no_ops, later_no_ops);
         self.note_applied(index.max(applied), record.at);
 
         let mut failure = if index <= applied {
@@ -196,7 +203,7 @@ impl Progress {
                 format!("{server} should have continued with entry {}.", applied.saturating_add(1)),
             )
         } else if let Some((skipped_index, skipped)) =
-            first_skipped(cx, server, applied, index, &internal_entries)
+            first_skipped(cx, server, applied, index, &no_ops)
         {
             if skipped == EntryLookup::Unknown {
                 return tally.unknown(|| {
@@ -219,7 +226,7 @@ impl Progress {
             return tally.met();
         };
 
-        if let Some(at) = last
+        if let Some(at) = applied_at
             && applied > 0
         {
             failure = failure.shown_by(at, format!("applied up to {applied}"));
@@ -264,15 +271,15 @@ fn first_skipped(
     server: Server,
     applied: Index,
     index: Index,
-    internal_entries: &BTreeSet<Index>,
+    no_ops: &BTreeSet<Index>,
 ) -> Option<(Index, EntryLookup)> {
     let log = cx.log(server)?;
     // The search stops at the end of the log, so a huge index costs nothing.
     let skipped_indexes =
-        (applied.saturating_add(1)..index).filter(|index| !internal_entries.contains(index));
+        (applied.saturating_add(1)..index).filter(|index| !no_ops.contains(index));
     skipped_indexes
         .map(|index| (index, log.at(index)))
-        .find(|(_, at)| !matches!(at, EntryLookup::Entry(slot) if slot.operation == 0))
+        .find(|(_, entry)| !matches!(entry, EntryLookup::Entry(slot) if slot.operation == NO_OP))
 }
 
 impl Rule for AppliesInOrder {

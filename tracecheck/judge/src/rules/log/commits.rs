@@ -316,12 +316,17 @@ impl FollowerCommit {
         tally.fail(failure.shown_by(self.at, format!("treats entry {index} as committed")));
     }
 
-    /// Describes the violation. `other` is a different entry that was committed at that index, and
-    /// `unknown` is a commit that the server could not have known about.
-    fn failure(&self, cx: &Context, other: Option<&Commit>, unknown: Option<&Commit>) -> Failure {
+    /// Describes the violation. `conflicting` is the commit of a different entry at that index, and
+    /// `unseen` is a commit that the server could not have known about.
+    fn failure(
+        &self,
+        cx: &Context,
+        conflicting: Option<&Commit>,
+        unseen: Option<&Commit>,
+    ) -> Failure {
         let FollowerCommit { server, term, index, entry_term, at } = *self;
 
-        let (message, note) = match (other, unknown) {
+        let (message, note) = match (conflicting, unseen) {
             (Some(commit), _) => {
                 let message = format!(
                     "{server} treated its entry {index} of term {entry_term} as committed, but {} \
@@ -348,7 +353,7 @@ impl FollowerCommit {
         };
 
         Failure::new(message, self.expected(cx))
-            .shown_by_all(other.or(unknown).map(|commit| (commit.at, note)))
+            .shown_by_all(conflicting.or(unseen).map(|commit| (commit.at, note)))
             .shown_by(at, format!("treats entry {index} as committed"))
     }
 

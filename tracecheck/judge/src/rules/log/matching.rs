@@ -1,7 +1,7 @@
 //! Logs match (L5), and so do state machines (L7).
 
 use super::append::format_range;
-use crate::context::{Context, Log, Slot};
+use crate::context::{Context, Log, NO_OP, Slot};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
 use std::collections::hash_map::Entry;
@@ -34,8 +34,14 @@ struct LogMatching {
 /// An entry as it was first seen.
 struct KnownEntry {
     operation: u64,
-    /// The term of the preceding entry, and the record that first showed it.
-    predecessor: Option<(Term, Stamp)>,
+    predecessor: Option<Predecessor>,
+    at: Stamp,
+}
+
+/// The term of the preceding entry, and the record that first showed it.
+#[derive(Clone, Copy)]
+struct Predecessor {
+    term: Term,
     at: Stamp,
 }
 
@@ -54,7 +60,7 @@ impl LogMatching {
             Entry::Vacant(slot) => {
                 slot.insert(KnownEntry {
                     operation,
-                    predecessor: prev_term.map(|term| (term, at)),
+                    predecessor: prev_term.map(|term| Predecessor { term, at }),
                     at,
                 });
                 return None;
@@ -90,25 +96,25 @@ impl LogMatching {
 
         // It must also follow an entry of the same term. The first record to show one defines it.
         let prev_term = prev_term?;
-        let (known_term, seen) = *existing.predecessor.get_or_insert((prev_term, at));
-        if prev_term == known_term {
+        let known = *existing.predecessor.get_or_insert(Predecessor { term: prev_term, at });
+        if prev_term == known.term {
             return None;
         }
 
-        let expected = describe_predecessor(known_term);
+        let expected = describe_predecessor(known.term);
         let actual = describe_predecessor(prev_term);
         let failure = Failure::new(
             format!(
                 "Entry {index} of term {term} follows {expected} on {}, but {actual} on {server}.",
-                seen.node
+                known.at.node
             ),
             format!(
                 "{server} should have accepted entry {index} only if it directly followed \
                  {expected}, as it does on {}.",
-                seen.node
+                known.at.node
             ),
         );
-        Some(failure.shown_by(seen, format!("follows {expected}")))
+        Some(failure.shown_by(known.at, format!("follows {expected}")))
     }
 }
 
@@ -239,7 +245,7 @@ struct StateMachineSafety {
 /// An operation that a server committed or applied in the record `at`.
 #[derive(Clone, Copy)]
 struct SeenOperation {
-    /// The operation's digest; 0 for a leader's no-op.
+    /// The operation's digest, or [`NO_OP`].
     digest: u64,
     at: Stamp,
     /// "committed" or "applied".
@@ -265,7 +271,7 @@ impl Rule for StateMachineSafety {
         let SeenOperation { at, verb: first_action, .. } = first;
         let subject = if at.node == record.at.node { "it".to_owned() } else { at.node.to_string() };
         // A leader's no-op has an index, but is never passed to the service.
-        let failure = if first.digest == 0 && matches!(record.event, Event::Apply { .. }) {
+        let failure = if first.digest == NO_OP && matches!(record.event, Event::Apply { .. }) {
             Failure::new(
                 format!(
                     "{server} applied an operation at index {index}, where {subject} had \

@@ -19,12 +19,12 @@ pub(in crate::rules) struct Write<'a> {
 impl Write<'_> {
     /// Whether the entry should have had no effect, being a retry or an outdated request.
     fn is_repeated(&self) -> bool {
-        self.entry.first != self.index
+        self.entry.first_index != self.index
     }
 
     /// Whether the entry's result, which has been judged correct, shows the value of its key.
     fn reveals_value(&self) -> bool {
-        let ExpectedOutcome::Exactly(outcome) = &self.entry.answer else { return false };
+        let ExpectedOutcome::Exactly(outcome) = &self.entry.expected else { return false };
         !self.is_repeated()
             && matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { swapped: true })
     }
@@ -53,14 +53,14 @@ pub(in crate::rules) struct Reexecution<'a> {
 }
 
 impl Replay {
-    /// Given a server that executed the entries up to `last` and then returned `answer` for `call`,
-    /// returns the first write that it has executed twice. Returns `None` if no repeated write
-    /// explains the result.
+    /// Given a server that executed the entries up to `last` and then returned `outcome` for
+    /// `call`, returns the first write that it has executed twice. Returns `None` if no repeated
+    /// write explains the result.
     pub(in crate::rules) fn find_reexecuted_write(
         &self,
         last: Index,
         call: &KvCall,
-        answer: &KvOutcome,
+        outcome: &KvOutcome,
     ) -> Option<Reexecution<'_>> {
         // Collect the writes to the key, and find the last entry that shows its value.
         let mut writes = Vec::new();
@@ -81,20 +81,20 @@ impl Replay {
         writes.retain(|write| !write.is_repeated() || write.index > last_correct);
 
         // Find an explanation, and then try to find another one without its write.
-        let write = explain(&writes, call, answer)?;
+        let write = explain(&writes, call, outcome)?;
         writes.retain(|other| other.index != write.index);
-        let alternative = explain(&writes, call, answer).map(|other| other.index);
+        let alternative = explain(&writes, call, outcome).map(|other| other.index);
         Some(Reexecution { write, alternative })
     }
 }
 
-fn explain<'a>(writes: &[Write<'a>], call: &KvCall, answer: &KvOutcome) -> Option<Write<'a>> {
-    match (answer, call) {
+fn explain<'a>(writes: &[Write<'a>], call: &KvCall, outcome: &KvOutcome) -> Option<Write<'a>> {
+    match (outcome, call) {
         (KvOutcome::Value { value }, _) => explain_value(writes, value),
         (KvOutcome::Swapped { swapped: true }, KvCall::Cas { from, .. }) => {
             explain_value(writes, from)
         }
-        (KvOutcome::Swapped { swapped: false }, _) => explain_result(writes, call, answer),
+        (KvOutcome::Swapped { swapped: false }, _) => explain_result(writes, call, outcome),
         _ => None,
     }
 }
@@ -116,7 +116,9 @@ fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
 
         // Assume that the write was executed. If it is a repeat, the server may instead have
         // recognized and skipped it. That case is pushed last, so it is tried first.
-        stack.extend(undo(write, goal));
+        if let Some(earlier_goal) = undo(write, goal) {
+            stack.push(earlier_goal);
+        }
         if write.is_repeated() {
             stack.push(Goal { count: goal.count - 1, ..goal });
         }
@@ -130,7 +132,7 @@ fn undo<'a: 'v, 'v>(write: Write<'a>, goal: Goal<'a, 'v>) -> Option<Goal<'a, 'v>
     let count = goal.count - 1;
     let reexecuted = if write.is_repeated() { Some(write) } else { goal.reexecuted };
     let has_swapped =
-        write.entry.answer == ExpectedOutcome::Exactly(KvOutcome::Swapped { swapped: true });
+        write.entry.expected == ExpectedOutcome::Exactly(KvOutcome::Swapped { swapped: true });
 
     // A put or a delete ignores the previous value, so it ends the explanation, which must involve
     // a repeat by then.
@@ -157,7 +159,7 @@ fn undo<'a: 'v, 'v>(write: Write<'a>, goal: Goal<'a, 'v>) -> Option<Goal<'a, 'v>
 fn explain_result<'a>(
     writes: &[Write<'a>],
     call: &KvCall,
-    answer: &KvOutcome,
+    outcome: &KvOutcome,
 ) -> Option<Write<'a>> {
     for repeat in writes.iter().filter(|write| write.is_repeated()).take(MAX_REPEATS) {
         let mut keys = BTreeMap::new();
@@ -166,7 +168,7 @@ fn explain_result<'a>(
                 perform(&mut keys, &write.entry.call);
             }
         }
-        if perform(&mut keys, call) == *answer {
+        if perform(&mut keys, call) == *outcome {
             return Some(*repeat);
         }
     }

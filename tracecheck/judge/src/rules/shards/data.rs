@@ -119,23 +119,24 @@ impl Model {
     /// Executes a new operation, and compares the result and the keys with the group's.
     fn execute(&mut self, operation: &Operation<'_>) -> Option<Failure> {
         let Transition { group, shard, after, .. } = *operation.change;
-        let before = state_digest(&self.keys);
-        let last = self.sessions.entry(operation.op.client_id).or_default();
+        let digest_before = state_digest(&self.keys);
+        let last_write = self.sessions.entry(operation.op.client_id).or_default();
         // A group may refuse any write, and may ignore one whose client has moved on.
-        let may_skip = *operation.outcome == (KvOutcome::Failed {}) || *last > operation.op.op_id;
-        if may_skip && after.digest == before {
+        let may_skip =
+            *operation.outcome == (KvOutcome::Failed {}) || *last_write > operation.op.op_id;
+        if may_skip && after.digest == digest_before {
             return None;
         }
 
         if !operation.call.is_get() {
-            *last = operation.op.op_id.max(*last);
+            *last_write = operation.op.op_id.max(*last_write);
         }
         let expected_outcome = perform(&mut self.keys, operation.call);
         let description = describe_operation(operation.op, operation.call);
         let digest = state_digest(&self.keys);
-        if digest != before {
+        if digest != digest_before {
             self.writes.push(Write {
-                digest_before: before,
+                digest_before,
                 description: description.clone(),
                 group,
                 at: operation.at,
@@ -166,7 +167,7 @@ impl Model {
 
     /// Judges a shard that changed for any reason other than an operation on it.
     fn check_move(&self, cx: &Context, record: &Record, change: &Transition) -> Option<Failure> {
-        let Transition { group, shard, before, after } = *change;
+        let Transition { group, shard, after, .. } = *change;
         let digest = state_digest(&self.keys);
         let cause = describe_cause(cx, record);
 
@@ -201,7 +202,7 @@ impl Model {
         }
 
         // If this group had a copy, some group must still hold the correct data.
-        let was_held = before?.holding.status != ShardStatus::Absent;
+        let was_held = change.old_status() != ShardStatus::Absent;
         if !was_held || cx.shards.holders(shard).any(|(_, copy)| copy.holding.digest == digest) {
             return None;
         }

@@ -11,7 +11,8 @@ use crate::context::shards::Transition;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{
-    Action, Event, GroupId, Layout, Record, SHARDS, Server, Shard, ShardStatus, Stamp,
+    Action, Event, GroupId, Layout, NO_SHARD_RESULT, Node, Record, SHARDS, Shard, ShardStatus,
+    Stamp,
 };
 
 pub(crate) const G3: RuleInfo = RuleInfo {
@@ -35,7 +36,7 @@ shard as deleted; a new controller that skips the deletion because the shard is 
 #[derive(Default)]
 struct Deletions {
     /// The last command that was sent to each group about each shard, unless the group has replied
-    /// since.
+    /// since. This decides only whom a violation blames, never whether there is one.
     unanswered: SortedMap<(Shard, GroupId), SentCommand>,
 }
 
@@ -46,49 +47,58 @@ struct SentCommand {
     step: String,
 }
 
-/// Reports a group that still holds a shard of another group.
-fn check_deleted(
-    cx: &Context,
-    record: &Record,
-    shard: Shard,
-    layout: &Layout,
-    rule: &Deletions,
-) -> Option<Failure> {
-    let number = layout.current.number;
-    let owner = layout.current.owners[shard];
-    let next_owner = layout.latest().owners[shard];
-    let (group, copy) =
-        cx.shards.holders(shard).find(|(group, _)| *group != owner && *group != next_owner)?;
+/// Returns the group that a node belongs to, if it is a server of one.
+fn group_of(cx: &Context, node: Node) -> Option<GroupId> {
+    let server = node.server()?;
+    let (group, _) = cx.shards.groups().find(|(_, servers)| servers.contains(&server))?;
+    Some(group)
+}
 
-    // Blame the sender if its last command got no reply, and otherwise the group.
-    if let Some(SentCommand { at: sent, step }) = rule.unanswered.get(&(shard, group)) {
-        let sender = sent.node;
+impl Deletions {
+    /// Reports a group that still holds a shard of another group.
+    fn check_deleted(
+        &self,
+        cx: &Context,
+        record: &Record,
+        shard: Shard,
+        layout: &Layout,
+    ) -> Option<Failure> {
+        let number = layout.current.number;
+        let owner = layout.current.owners[shard];
+        let next_owner = layout.latest().owners[shard];
+        let (group, copy) =
+            cx.shards.holders(shard).find(|(group, _)| *group != owner && *group != next_owner)?;
+
+        // Blame the sender if its last command got no reply, and otherwise the group.
+        if let Some(SentCommand { at: sent, step }) = self.unanswered.get(&(shard, group)) {
+            let sender = sent.node;
+            let failure = Failure::new(
+                format!(
+                    "{sender} got no reply to its `{step}` for shard {shard} and did not send it \
+                     again, so {group} still holds the shard."
+                ),
+                format!(
+                    "{sender} should have repeated the command until {group} replied, before \
+                     configuration {number} was completed."
+                ),
+            );
+            return Some(
+                failure.shown_by(*sent, "never answered").shown_by(record.at, "the time is up"),
+            );
+        }
+
         let failure = Failure::new(
             format!(
-                "{sender} got no reply to its `{step}` for shard {shard} and did not send it \
-                 again, so {group} still holds the shard."
+                "{group} still holds shard {shard}, which belongs to {owner} in the completed \
+                 configuration {number}."
             ),
             format!(
-                "{sender} should have repeated the command until {group} replied, before \
-                 configuration {number} was completed."
+                "{group} should have deleted its copy after {owner} had installed the shard. If \
+                 it ignored the command to do so, check which configuration number it had stored."
             ),
         );
-        return Some(
-            failure.shown_by(*sent, "never answered").shown_by(record.at, "the time is up"),
-        );
+        Some(failure.shown_by(copy.since, "never deleted").shown_by(record.at, "the time is up"))
     }
-
-    let failure = Failure::new(
-        format!(
-            "{group} still holds shard {shard}, which belongs to {owner} in the completed \
-             configuration {number}."
-        ),
-        format!(
-            "{group} should have deleted its copy after {owner} had installed the shard. If it \
-             ignored the command to do so, check which configuration number it had stored."
-        ),
-    );
-    Some(failure.shown_by(copy.since, "never deleted").shown_by(record.at, "the time is up"))
 }
 
 /// Reports a group that stores a shard that is not moving to it. G1 judges one that also serves it.
@@ -120,37 +130,34 @@ fn check_arrival(
 
 impl Rule for Deletions {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        // Track the commands that await a reply.
-        if let Event::ShardSend { to: peer, shard, what }
-        | Event::ShardRecv { from: peer, shard, what } = &record.event
-        {
-            let has_peer = |(_, servers): &(GroupId, &[Server])| {
-                peer.server().is_some_and(|peer| servers.contains(&peer))
-            };
-            let Some((group, _)) = cx.shards.groups().find(has_peer) else { return };
-            if let Event::ShardSend { .. } = record.event {
+        match &record.event {
+            Event::ShardSend { to, shard, what } => {
+                let Some(group) = group_of(cx, *to) else { return };
                 let command = SentCommand { at: record.at, step: what.clone() };
                 self.unanswered.insert((*shard, group), command);
-            } else if what != "no result" {
-                // The group has replied. "no result" would leave the command unanswered.
-                self.unanswered.remove(&(*shard, group));
             }
-            return;
-        }
-
-        // Once the time is up, every shard that was given away must be gone.
-        if let Event::ShardsSettled {} = record.event {
-            let Some(layout) = layout(cx, tally) else { return };
-            let failure =
-                (0..SHARDS).find_map(|shard| check_deleted(cx, record, shard, layout, self));
-            return report(cx, failure, tally);
-        }
-
-        // A shard may appear only at the group that it is assigned to.
-        for change in &cx.shards.transitions {
-            if change.statuses() == (ShardStatus::Absent, ShardStatus::Frozen) {
+            Event::ShardRecv { from, shard, what } => {
+                let Some(group) = group_of(cx, *from) else { return };
+                // A response without a result leaves the command unanswered.
+                if what != NO_SHARD_RESULT {
+                    self.unanswered.remove(&(*shard, group));
+                }
+            }
+            // The time is up, so every shard that was given away must be gone.
+            Event::ShardsSettled {} => {
                 let Some(layout) = layout(cx, tally) else { return };
-                report(cx, check_arrival(cx, record, change, layout), tally);
+                let failure =
+                    (0..SHARDS).find_map(|shard| self.check_deleted(cx, record, shard, layout));
+                report(cx, failure, tally);
+            }
+            // A shard may appear only at the group that it is assigned to.
+            _ => {
+                for change in &cx.shards.transitions {
+                    if change.statuses() == (ShardStatus::Absent, ShardStatus::Frozen) {
+                        let Some(layout) = layout(cx, tally) else { return };
+                        report(cx, check_arrival(cx, record, change, layout), tally);
+                    }
+                }
             }
         }
     }

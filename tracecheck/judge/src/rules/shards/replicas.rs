@@ -101,7 +101,7 @@ impl Rule for Agreement {
             return;
         }
 
-        if cx.shards.latest(group, 0).is_none() {
+        if !cx.shards.has_started(group) {
             return tally
                 .unknown(|| format!("the trace does not show which shards {group} started with"));
         }

@@ -85,14 +85,15 @@ fn check_unserved_write(cx: &Context, record: &Record, change: &Transition) -> O
     let EntryKind::Operation { op, call, outcome, earlier } = &cx.shards.entry(record)?.kind else {
         return None;
     };
+    let before = before?;
 
     // Repeating the result of an earlier execution changes nothing, so it is safe.
-    let is_unchanged = before?.holding == after;
+    let is_unchanged = before.holding == after;
     if is_unchanged && (!outcome.is_ok() || earlier.is_some()) {
         return None;
     }
 
-    let reason = match before?.holding.status {
+    let reason = match before.holding.status {
         ShardStatus::Frozen => format!("it had frozen shard {shard}"),
         _ => format!("it does not serve shard {shard}"),
     };
@@ -103,12 +104,13 @@ fn check_unserved_write(cx: &Context, record: &Record, change: &Transition) -> O
              never see it."
         ),
     );
-    Some(failure.shown_by(before?.since, "not served from here on").shown_by(record.at, "executed"))
+    Some(failure.shown_by(before.since, "not served from here on").shown_by(record.at, "executed"))
 }
 
 impl Rule for SingleOwner {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         for change in &cx.shards.transitions {
+            // Judge a group that begins to serve a shard, or executes an entry on an unserved one.
             match change.statuses() {
                 (ShardStatus::Serving, _) => {}
                 (_, ShardStatus::Serving) => {
