@@ -33,7 +33,7 @@ impl Default for ColumnOptions {
 }
 
 /// The width of the marker, the time and the space after them.
-const MARGIN: usize = 10;
+const MARGIN_WIDTH: usize = 10;
 /// The limits of a column's width.
 const MIN_COLUMN_WIDTH: usize = 8;
 const MAX_COLUMN_WIDTH: usize = 60;
@@ -80,11 +80,12 @@ pub(crate) fn render(
 
 /// Returns the nodes that need a column: clients first, then servers.
 fn nodes_of(records: &[&Record]) -> Vec<Node> {
-    let nodes = records.iter().filter_map(|record| match placement(record) {
-        Placement::Column(node) => Some(node),
-        Placement::Row => None,
-    });
-    let mut nodes: Vec<Node> = nodes.collect();
+    let mut nodes = Vec::new();
+    for record in records {
+        if let Placement::Column(node) = placement(record) {
+            nodes.push(node);
+        }
+    }
     nodes.sort_unstable_by_key(|node| (!matches!(node, Node::Client(_)), *node));
     nodes.dedup();
     nodes
@@ -95,21 +96,21 @@ pub struct Table<'a> {
     options: &'a ColumnOptions,
     nodes: Vec<Node>,
     /// The column width, excluding the trailing space.
-    cell: usize,
+    cell_width: usize,
     /// Whether events from clients that have no column are shown as full-width rows.
-    clients: bool,
+    has_client_rows: bool,
     margin: Margin,
 }
 
 impl<'a> Table<'a> {
     /// Creates a table with these columns, ignoring the nodes in `options`.
     pub fn new(nodes: Vec<Node>, options: &'a ColumnOptions) -> Table<'a> {
-        let available_width = options.width.saturating_sub(MARGIN) / nodes.len().max(1);
+        let available_width = options.width.saturating_sub(MARGIN_WIDTH) / nodes.len().max(1);
         Table {
             options,
-            cell: available_width.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, MAX_COLUMN_WIDTH),
+            cell_width: available_width.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, MAX_COLUMN_WIDTH),
             nodes,
-            clients: false,
+            has_client_rows: false,
             margin: Margin::Seconds,
         }
     }
@@ -117,7 +118,7 @@ impl<'a> Table<'a> {
     /// Shows events from clients without a column as full-width rows, because there may be too many
     /// clients to give each one a column.
     pub fn with_clients_across(mut self) -> Table<'a> {
-        self.clients = true;
+        self.has_client_rows = true;
         self
     }
 
@@ -130,9 +131,11 @@ impl<'a> Table<'a> {
     /// Appends the header line.
     pub fn head(&self, out: &mut String) {
         let unit = if self.margin == Margin::Lines { "line" } else { "seconds" };
-        let mut line = format!("{unit:>w$} ", w = MARGIN - 1);
+        let mut line = format!("{unit:>w$} ", w = MARGIN_WIDTH - 1);
         for (index, node) in self.nodes.iter().enumerate() {
-            line.push_str(&self.paint(index, &format!("{:<w$}", node.to_string(), w = self.cell)));
+            line.push_str(
+                &self.paint(index, &format!("{:<w$}", node.to_string(), w = self.cell_width)),
+            );
             line.push(' ');
         }
         push_line(out, &line);
@@ -149,16 +152,16 @@ impl<'a> Table<'a> {
         let margin = self.margin_of(record, note.is_some());
         let mut text = match overwrite {
             Some(overwrite) => overwrite.phrase(record),
-            None => phrase_within(record, self.cell),
+            None => phrase_within(record, self.cell_width),
         };
 
         // A record without a column gets the full width.
-        let total_width = self.options.width.saturating_sub(MARGIN).max(MIN_COLUMN_WIDTH);
+        let total_width = self.options.width.saturating_sub(MARGIN_WIDTH).max(MIN_COLUMN_WIDTH);
         let (column, width) = match placement(record) {
             Placement::Row => (None, total_width),
             Placement::Column(node) => match self.nodes.iter().position(|other| *other == node) {
-                Some(column) => (Some(column), self.cell),
-                None if self.clients && matches!(node, Node::Client(_)) => {
+                Some(column) => (Some(column), self.cell_width),
+                None if self.has_client_rows && matches!(node, Node::Client(_)) => {
                     text.insert_str(0, &format!("{node}: "));
                     (None, total_width)
                 }
@@ -166,7 +169,7 @@ impl<'a> Table<'a> {
             },
         };
 
-        let indent = MARGIN + column.unwrap_or(0) * (self.cell + 1);
+        let indent = MARGIN_WIDTH + column.unwrap_or(0) * (self.cell_width + 1);
         for (index, mut part) in wrap(&text, width).into_iter().enumerate() {
             if let Some(column) = column {
                 part = self.paint(column, &part);
@@ -175,7 +178,7 @@ impl<'a> Table<'a> {
             push_line(out, &format!("{before:<indent$}{part}"));
         }
         if let Some(note) = note {
-            self.note(indent, note, out);
+            self.push_note(indent, note, out);
         }
     }
 
@@ -186,14 +189,14 @@ impl<'a> Table<'a> {
             Margin::Seconds => format_seconds(record.t_ns),
             Margin::Lines => (record.t_ns / NS_PER_LINE).to_string(),
         };
-        format!("{marker}{time:>w$} ", w = MARGIN - 2)
+        format!("{marker}{time:>w$} ", w = MARGIN_WIDTH - 2)
     }
 
     /// Writes a note below its cell, using the space to the right of it.
-    fn note(&self, indent: usize, note: &str, out: &mut String) {
+    fn push_note(&self, indent: usize, note: &str, out: &mut String) {
         let right_edge = self.options.width.saturating_sub("^ ".len());
         let max_indent = right_edge.saturating_sub(MIN_NOTE_WIDTH);
-        let indent = indent.min(max_indent).max(MARGIN.min(right_edge));
+        let indent = indent.min(max_indent).max(MARGIN_WIDTH.min(right_edge));
         let width = right_edge.saturating_sub(indent).max(MIN_COLUMN_WIDTH);
 
         for (index, part) in wrap(note, width).iter().enumerate() {

@@ -14,53 +14,54 @@ const MIN_TEXT_WIDTH: usize = 20;
 /// Explains a violation in lines of at most 80 columns, without colours. `records` looks up a
 /// record by its stamp; a witness whose record is unavailable is listed by its stamp alone.
 pub fn explain_violation<'a>(
-    v: &Violation,
+    violation: &Violation,
     records: impl Fn(Stamp) -> Option<&'a Record>,
 ) -> String {
-    explain_violation_with(v, records, &ColumnOptions::default())
+    explain_violation_with(violation, records, &ColumnOptions::default())
 }
 
 /// Explains a violation using the colours and width from `options`. The nodes and notes in
 /// `options` are ignored.
 pub fn explain_violation_with<'a>(
-    v: &Violation,
+    violation: &Violation,
     records: impl Fn(Stamp) -> Option<&'a Record>,
     options: &ColumnOptions,
 ) -> String {
-    explain_with_margin(v, records, &BTreeMap::new(), options, Margin::Seconds)
+    explain_with_margin(violation, records, &BTreeMap::new(), options, Margin::Seconds)
 }
 
 pub(crate) fn explain_with_margin<'a>(
-    v: &Violation,
+    violation: &Violation,
     records: impl Fn(Stamp) -> Option<&'a Record>,
     overwrites: &BTreeMap<Stamp, Overwrite>,
     options: &ColumnOptions,
     margin: Margin,
 ) -> String {
     let mut out = String::new();
-    push_paragraph(&mut out, v.rule.id, &v.sentence, options);
-    push_paragraph(&mut out, "  rule:    ", v.rule.sentence, options);
+    push_paragraph(&mut out, violation.rule.id, &violation.sentence, options);
+    push_paragraph(&mut out, "  rule:    ", violation.rule.sentence, options);
     // A project's rule has no source, and what it adds is a hint about the rule itself.
-    let is_custom = v.rule.source.is_empty();
+    let is_custom = violation.rule.source.is_empty();
     if !is_custom {
-        push_paragraph(&mut out, "  source:  ", v.rule.source, options);
+        push_paragraph(&mut out, "  source:  ", violation.rule.source, options);
     }
-    if let Some(expected) = &v.expected {
+    if let Some(expected) = &violation.expected {
         let head = if is_custom { "  hint:    " } else { "  expected:" };
         push_paragraph(&mut out, head, expected, options);
     }
 
     // Show the witnesses whose records are available as columns, and list the others.
     let witnesses: Vec<&Record> =
-        v.witnesses.iter().filter_map(|witness| records(witness.at)).collect();
+        violation.witnesses.iter().filter_map(|witness| records(witness.at)).collect();
     if !witnesses.is_empty() {
-        let annotated_witnesses = v.witnesses.iter().filter(|witness| !witness.note.is_empty());
+        let annotated_witnesses =
+            violation.witnesses.iter().filter(|witness| !witness.note.is_empty());
         let notes = annotated_witnesses.map(|witness| (witness.at, witness.note.clone())).collect();
         out.push('\n');
         let options = ColumnOptions { nodes: None, notes, ..options.clone() };
         out.push_str(&render(&witnesses, overwrites, &options, margin));
     }
-    for witness in v.witnesses.iter().filter(|witness| records(witness.at).is_none()) {
+    for witness in violation.witnesses.iter().filter(|witness| records(witness.at).is_none()) {
         let _ = writeln!(out, "  {}: {}", witness.at, witness.note);
     }
     out

@@ -5,14 +5,13 @@
 use crate::Witness;
 use crate::columns::format_seconds;
 use crate::order::Order;
-use std::collections::BTreeSet;
 use tracecheck_judge::wording::{join_and, pluralize};
 use tracecheck_schema::{Event, KitEvent, Node, Record, Server};
 
 /// The number of faults that a report describes, in addition to servers that are gone.
 const MAX_FAULTS: usize = 5;
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     /// A crash after which the server never returns.
     Gone,
@@ -23,10 +22,18 @@ enum Kind {
     Partition,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Link {
+    from: Server,
+    to: Server,
+}
+
 struct Fault {
     kind: Kind,
-    /// The links that were cut, or the server paired with itself.
-    links: Vec<(Server, Server)>,
+    /// The server that had the fault; for a partition, the sender on its first link.
+    server: Server,
+    /// The links that a partition cut. Empty for other faults.
+    links: Vec<Link>,
     start_ns: u64,
     end_ns: Option<u64>,
 }
@@ -54,9 +61,9 @@ pub fn describe_faults(records: &[Record], witnesses: &[Witness]) -> Option<Stri
     // Choose the most relevant faults. Take one of each kind per server, so that repetitions do
     // not crowd out the others.
     faults.sort_by_cached_key(|fault| scene.rank(fault));
-    let mut seen = BTreeSet::new();
-    faults.retain(|fault| seen.insert((fault.kind, fault.server())));
-    faults.truncate(faults.partition_point(|fault| fault.kind == Kind::Gone) + MAX_FAULTS);
+    let mut faults = first_of_each_kind_and_server(faults);
+    let gone_count = faults.partition_point(|fault| fault.kind == Kind::Gone);
+    faults.truncate(gone_count + MAX_FAULTS);
     faults.sort_by_key(|fault| fault.start_ns);
 
     let mut sentences: Vec<String> = faults.iter().map(Fault::describe).collect();
@@ -65,6 +72,16 @@ pub fn describe_faults(records: &[Record], witnesses: &[Witness]) -> Option<Stri
         sentences.push(format!("The trace has {others}."));
     }
     Some(sentences.join(" "))
+}
+
+fn first_of_each_kind_and_server(faults: Vec<Fault>) -> Vec<Fault> {
+    let mut distinct: Vec<Fault> = Vec::new();
+    for fault in faults {
+        if !distinct.iter().any(|other| other.kind == fault.kind && other.server == fault.server) {
+            distinct.push(fault);
+        }
+    }
+    distinct
 }
 
 /// When a failure happened, and which servers were involved.
@@ -114,8 +131,8 @@ impl<'a> Scene<'a> {
     }
 
     fn rank(&self, fault: &Fault) -> Rank {
-        let is_related =
-            fault.links.iter().any(|&(from, to)| self.involves(from) || self.involves(to));
+        let is_related = self.involves(fault.server)
+            || fault.links.iter().any(|link| self.involves(link.from) || self.involves(link.to));
         let before = self.first_ns.saturating_sub(fault.end_ns.unwrap_or(self.end_ns));
         let after = fault.start_ns.saturating_sub(self.last_ns);
         Rank {
@@ -133,36 +150,39 @@ fn collect(records: &[Record]) -> Vec<Fault> {
     for &Record { at, t_ns, ref event, .. } in records {
         match (event, at.node) {
             (&Event::Crash { server_id }, _) => {
-                faults.push(Fault::of_server(Kind::Crash, server_id, t_ns))
+                faults.push(Fault::new(Kind::Crash, server_id, t_ns))
             }
             (&Event::Pause { server_id }, _) => {
-                faults.push(Fault::of_server(Kind::Pause, server_id, t_ns))
+                faults.push(Fault::new(Kind::Pause, server_id, t_ns))
             }
-            (&Event::Cut { from, to }, _) => add_cut(&mut faults, (from, to), t_ns),
+            (&Event::Cut { from, to }, _) => add_cut(&mut faults, Link { from, to }, t_ns),
             (Event::NodeStart {}, Node::Server(server)) if at.inc > 1 => {
-                match latest(&mut faults, Kind::Crash, (server, server)) {
+                match latest(&mut faults, Kind::Crash, server) {
                     Some(crash) => crash.end_ns = Some(t_ns),
                     None => {
-                        let restart = Fault::of_server(Kind::Restart, server, t_ns);
+                        let restart = Fault::new(Kind::Restart, server, t_ns);
                         faults.push(Fault { end_ns: Some(t_ns), ..restart });
                     }
                 }
             }
             (&Event::Resume { server_id }, _) => {
-                if let Some(pause) = latest(&mut faults, Kind::Pause, (server_id, server_id)) {
+                if let Some(pause) = latest(&mut faults, Kind::Pause, server_id) {
                     pause.end_ns = Some(t_ns);
                 }
             }
             (&Event::Heal { from, to }, _) => {
-                if let Some(partition) = latest(&mut faults, Kind::Partition, (from, to)) {
+                let link = Link { from, to };
+                if let Some(partition) =
+                    faults.iter_mut().rfind(|fault| fault.links.contains(&link))
+                {
                     partition.end_ns = Some(t_ns);
                 }
             }
             (Event::Logged { .. }, _) => {
                 let Some(KitEvent::Gone { server }) = KitEvent::decode(event) else { continue };
-                match latest(&mut faults, Kind::Crash, (server, server)) {
+                match latest(&mut faults, Kind::Crash, server) {
                     Some(crash) => crash.kind = Kind::Gone,
-                    None => faults.push(Fault::of_server(Kind::Gone, server, t_ns)),
+                    None => faults.push(Fault::new(Kind::Gone, server, t_ns)),
                 }
             }
             _ => {}
@@ -172,32 +192,26 @@ fn collect(records: &[Record]) -> Vec<Fault> {
 }
 
 /// Adds a cut link. Links that are cut at the same instant form one partition.
-fn add_cut(faults: &mut Vec<Fault>, link: (Server, Server), t_ns: u64) {
+fn add_cut(faults: &mut Vec<Fault>, link: Link, t_ns: u64) {
     let kind = Kind::Partition;
     match faults.iter_mut().rfind(|fault| fault.kind == kind && fault.start_ns == t_ns) {
         Some(partition) => partition.links.push(link),
-        None => faults.push(Fault { kind, links: vec![link], start_ns: t_ns, end_ns: None }),
+        None => faults.push(Fault { links: vec![link], ..Fault::new(kind, link.from, t_ns) }),
     }
 }
 
-/// Returns the latest fault of this kind that involves the link.
-fn latest(faults: &mut [Fault], kind: Kind, link: (Server, Server)) -> Option<&mut Fault> {
-    faults.iter_mut().rfind(|fault| fault.kind == kind && fault.links.contains(&link))
+/// Returns a server's latest fault of this kind.
+fn latest(faults: &mut [Fault], kind: Kind, server: Server) -> Option<&mut Fault> {
+    faults.iter_mut().rfind(|fault| fault.kind == kind && fault.server == server)
 }
 
 impl Fault {
-    fn of_server(kind: Kind, server: Server, start_ns: u64) -> Fault {
-        Fault { kind, links: vec![(server, server)], start_ns, end_ns: None }
-    }
-
-    /// Returns the server that had the fault; for a partition, the sender on its first link.
-    fn server(&self) -> Server {
-        let (from, _) = self.links[0];
-        from
+    fn new(kind: Kind, server: Server, start_ns: u64) -> Fault {
+        Fault { kind, server, links: Vec::new(), start_ns, end_ns: None }
     }
 
     fn describe(&self) -> String {
-        let server = self.server();
+        let server = self.server;
         let start = format_seconds(self.start_ns);
         match self.kind {
             Kind::Gone => format!("{server} crashed at {start} s and is gone for good."),
@@ -224,8 +238,8 @@ impl Fault {
     /// Names the links. One that was cut in both directions appears once.
     fn link_names(&self) -> Vec<String> {
         let mut names = Vec::new();
-        for &(from, to) in &self.links {
-            if !self.links.contains(&(to, from)) {
+        for &Link { from, to } in &self.links {
+            if !self.links.contains(&Link { from: to, to: from }) {
                 names.push(format!("{from}→{to}"));
             } else if from < to {
                 names.push(format!("{from}↔{to}"));

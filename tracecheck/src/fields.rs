@@ -86,24 +86,29 @@ fn shorten_digest(digest: u64) -> String {
 
 /// Formats any value without the punctuation of JSON.
 pub(crate) fn format_value(value: &Value) -> String {
-    let nested = |value: &Value| match value {
-        Value::Array(_) | Value::Object(_) => format!("({})", format_value(value)),
-        _ => format_value(value),
-    };
     let parts: Vec<String> = match value {
         Value::Null => Vec::new(),
         Value::String(text) => return text.clone(),
-        Value::Array(items) => items.iter().map(nested).collect(),
+        Value::Array(items) => items.iter().map(format_nested).collect(),
         Value::Object(fields) => {
-            fields.iter().map(|(name, value)| format!("{name}: {}", nested(value))).collect()
+            fields.iter().map(|(name, value)| format!("{name}: {}", format_nested(value))).collect()
         }
         other => return other.to_string(),
     };
     if parts.is_empty() { "none".to_owned() } else { parts.join(", ") }
 }
 
+/// Formats a part of a value, in parentheses if it has parts itself.
+fn format_nested(value: &Value) -> String {
+    match value {
+        Value::Array(_) | Value::Object(_) => format!("({})", format_value(value)),
+        _ => format_value(value),
+    }
+}
+
 /// Returns the fields in the order in which a trace has them.
 fn body(event: &Event) -> Vec<(String, Value)> {
+    // Parse the body with a visitor, because a `Value` would sort the fields by name.
     struct InOrder;
     impl<'de> Visitor<'de> for InOrder {
         type Value = Vec<(String, Value)>;

@@ -88,8 +88,9 @@ pub(crate) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
             Event::Lost { kind, from, to, .. } => {
                 let kind = kind.map_or(MessageKind::Service, MessageKind::Raft);
                 let link = Link { from: from.into(), to: to.into(), kind };
-                if let Some(queue) = unclaimed.get_mut(&link) {
-                    lost.extend(claim(queue, &link, index, record.t_ns));
+                let Some(queue) = unclaimed.get_mut(&link) else { continue };
+                if let Some(claimed) = claim(queue, &link, index, record.t_ns) {
+                    lost.push(claimed);
                 }
             }
             _ => {}
@@ -138,7 +139,7 @@ pub(crate) struct Heartbeats {
     /// Each server's highest acknowledgement. A heartbeat reply acknowledges nothing new.
     confirmed: BTreeMap<Node, Acknowledgement>,
     /// The heartbeat that each server is handling.
-    handled: BTreeMap<Node, Delivery>,
+    handling: BTreeMap<Node, Delivery>,
 }
 
 struct Acknowledgement {
@@ -166,24 +167,25 @@ impl Heartbeats {
     ) {
         // A server is done with a heartbeat once time has passed.
         let node = record.at.node;
-        if self.handled.get(&node).is_some_and(|delivery| delivery.t_ns != record.t_ns) {
-            self.handled.remove(&node);
+        if self.handling.get(&node).is_some_and(|delivery| delivery.t_ns != record.t_ns) {
+            self.handling.remove(&node);
         }
 
-        marks[index] = self.is_heartbeat(index, record, cause, marks);
+        marks[index] = self.classify(index, record, cause, marks);
         if marks[index] {
             return;
         }
 
         // The message that the server is handling has had an effect, so it was no mere heartbeat.
-        if let Some(delivery) = self.handled.remove(&node) {
+        if let Some(delivery) = self.handling.remove(&node) {
             marks[delivery.sent] = false;
             marks[delivery.received] = false;
         }
     }
 
-    /// Returns whether a record looks like part of a heartbeat, and remembers it for later ones.
-    fn is_heartbeat(
+    /// Returns whether a record looks like part of a heartbeat. Also updates the state by which
+    /// later records are classified.
+    fn classify(
         &mut self,
         index: usize,
         record: &Record,
@@ -199,7 +201,7 @@ impl Heartbeats {
             Event::Send { kind: Kind::AppendRequest, to, .. } => {
                 self.unsent.get_mut(&(node, *to)).and_then(VecDeque::pop_front).unwrap_or(false)
             }
-            Event::Send { kind: Kind::AppendReply, .. } => self.handled.contains_key(&node),
+            Event::Send { kind: Kind::AppendReply, .. } => self.handling.contains_key(&node),
             &Event::AppendConfirm { to: leader, term, match_index } => {
                 let nothing = Acknowledgement { leader, term, match_index: 0 };
                 let highest = self.confirmed.entry(node).or_insert(nothing);
@@ -212,9 +214,12 @@ impl Heartbeats {
                 is_known
             }
             Event::Recv { kind: Kind::AppendRequest | Kind::AppendReply, .. } => {
-                let Some(sent) = cause.filter(|cause| marks[*cause]) else { return false };
-                self.handled.insert(node, Delivery { sent, received: index, t_ns: record.t_ns });
-                true
+                let Some(sent) = cause else { return false };
+                if marks[sent] {
+                    self.handling
+                        .insert(node, Delivery { sent, received: index, t_ns: record.t_ns });
+                }
+                marks[sent]
             }
             _ => false,
         }

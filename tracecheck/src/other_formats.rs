@@ -1,18 +1,26 @@
 //! Recognizes files that are not traces, so that an error can say what to do with them instead.
 
-/// The first bytes of each archive format, its name, and the command that unpacks it.
-const ARCHIVES: [(&[u8], &str, &str); 5] = [
-    (b"\x1f\x8b", "gzip", "gunzip"),
-    (b"\x28\xb5\x2f\xfd", "zstd", "unzstd"),
-    (b"\xfd7zXZ\0", "xz", "unxz"),
-    (b"BZh", "bzip2", "bunzip2"),
-    (b"PK\x03\x04", "zip", "unzip"),
+/// A format of compressed files.
+struct Archive {
+    /// The first bytes of such a file.
+    magic: &'static [u8],
+    name: &'static str,
+    unpack_command: &'static str,
+}
+
+const ARCHIVES: [Archive; 5] = [
+    Archive { magic: b"\x1f\x8b", name: "gzip", unpack_command: "gunzip" },
+    Archive { magic: b"\x28\xb5\x2f\xfd", name: "zstd", unpack_command: "unzstd" },
+    Archive { magic: b"\xfd7zXZ\0", name: "xz", unpack_command: "unxz" },
+    Archive { magic: b"BZh", name: "bzip2", unpack_command: "bunzip2" },
+    Archive { magic: b"PK\x03\x04", name: "zip", unpack_command: "unzip" },
 ];
 
 /// Recognizes a compressed file by its first bytes, before they are decoded as text.
 pub(crate) fn archive(start: &[u8]) -> Option<String> {
-    let (_, name, command) = ARCHIVES.iter().find(|(magic, ..)| start.starts_with(magic))?;
-    Some(format!("it is compressed with {name}; unpack it with `{command}` first"))
+    let Archive { name, unpack_command, .. } =
+        ARCHIVES.iter().find(|archive| start.starts_with(archive.magic))?;
+    Some(format!("it is compressed with {name}; unpack it with `{unpack_command}` first"))
 }
 
 /// Recognizes a file that is a program's output, and that no `tracecheck` command reads.
@@ -49,11 +57,13 @@ pub(crate) fn output(start: &str) -> Option<String> {
 /// Recognizes another tool's record of a run, in a form that cannot be read as a trace.
 pub(crate) fn history(start: &str) -> Option<String> {
     let is_json = start.trim_start().starts_with(['{', '[']) && start.contains("\":");
-    let name = if is_json && start.contains("\"TracerIdentity\":") {
+    if is_json && start.contains("\"TracerIdentity\":") {
         let advice = "it is a DistributedClocks log, but does not have one object per line; \
                       convert it with `jq -c 'arrays[], objects' FILE`";
         return Some(advice.to_owned());
-    } else if start.contains(":process ") && start.contains(":invoke") {
+    }
+
+    let name = if start.contains(":process ") && start.contains(":invoke") {
         "a Jepsen, Knossos or Maelstrom history"
     } else if is_json && start.contains("\"process\":") && start.contains("invoke\"") {
         "a Jepsen history in JSON"

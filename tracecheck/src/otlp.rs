@@ -44,7 +44,7 @@ pub struct Spans {
     /// The completed writes of each entry, by digest.
     stored_entries: BTreeMap<u64, Vec<DiskWrite>>,
     /// The server that committed each operation, by the digest of its entry.
-    committed: BTreeMap<u64, Server>,
+    committers: BTreeMap<u64, Server>,
     /// The operation in each entry, by digest.
     operations_by_digest: BTreeMap<u64, Op>,
     /// The `tracing` spans, by their first record.
@@ -58,25 +58,25 @@ pub struct Spans {
 
 struct PendingWrite {
     digest: u64,
-    from: u64,
+    start_ns: u64,
 }
 
 struct DiskWrite {
     server: Server,
-    from: u64,
-    to: u64,
+    start_ns: u64,
+    end_ns: u64,
 }
 
-/// A step of an operation on one node. Times are in nanoseconds.
+/// A step of an operation on one node.
 struct Span {
     node: Node,
     op: Op,
     parent: Option<usize>,
     name: String,
     kind: u8,
-    from: u64,
+    start_ns: u64,
     /// `None` if the trace does not show the end.
-    to: Option<u64>,
+    end_ns: Option<u64>,
     outcome: Option<KvOutcome>,
 }
 
@@ -138,7 +138,7 @@ impl Spans {
             }
             Event::CoordCommit { operation, .. } => {
                 if let Some(server) = node.server() {
-                    self.committed.insert(*operation, server);
+                    self.committers.insert(*operation, server);
                 }
             }
             Event::Executed { operation, op, .. } => {
@@ -170,7 +170,7 @@ impl Spans {
         for &EntryId(index, _, digest) in entries {
             // A no-op has the digest 0, and belongs to no operation.
             if digest != 0 {
-                self.pending_writes.insert((server, index), PendingWrite { digest, from: now });
+                self.pending_writes.insert((server, index), PendingWrite { digest, start_ns: now });
             }
         }
     }
@@ -179,7 +179,7 @@ impl Spans {
     fn end_writes(&mut self, server: Server, last_index: Index, now: u64) {
         let durable = (server, 0)..=(server, last_index);
         while let Some((&key, pending)) = self.pending_writes.range(durable.clone()).next() {
-            let write = DiskWrite { server, from: pending.from, to: now };
+            let write = DiskWrite { server, start_ns: pending.start_ns, end_ns: now };
             self.stored_entries.entry(pending.digest).or_default().push(write);
             self.pending_writes.remove(&key);
         }
@@ -202,7 +202,7 @@ impl Spans {
     fn crash(&mut self, node: Node, now: u64) {
         self.end_traced(Some(node), now);
         for span in self.spans.iter_mut().filter(|span| span.node == node) {
-            span.to.get_or_insert(now);
+            span.end_ns.get_or_insert(now);
         }
 
         let inc = self.incarnations.get(&node).copied().unwrap_or(0);
@@ -242,7 +242,8 @@ impl Spans {
     /// Ends the open spans of one node, or of all nodes.
     fn end_traced(&mut self, node: Option<Node>, now: u64) {
         for (start, span) in &mut self.traced_spans {
-            if span.end_time_unix_nano.is_empty() && node.is_none_or(|node| node == start.node) {
+            let is_open = span.end_time_unix_nano.is_empty();
+            if is_open && node.is_none_or(|node| node == start.node) {
                 span.end_time_unix_nano = now.to_string();
             }
         }
@@ -255,16 +256,25 @@ impl Spans {
         parent: Option<usize>,
         name: String,
         kind: u8,
-        from: u64,
+        start_ns: u64,
     ) {
         self.latest_spans.insert((op, node), self.spans.len());
-        self.spans.push(Span { node, op, parent, name, kind, from, to: None, outcome: None });
+        self.spans.push(Span {
+            node,
+            op,
+            parent,
+            name,
+            kind,
+            start_ns,
+            end_ns: None,
+            outcome: None,
+        });
     }
 
     fn end(&mut self, node: Node, op: Op, outcome: &KvOutcome, now: u64) {
         if let Some(index) = self.latest_spans.get(&(op, node)) {
             let span = &mut self.spans[*index];
-            span.to = Some(now);
+            span.end_ns = Some(now);
             span.outcome = Some(outcome.clone());
         }
     }
@@ -298,7 +308,7 @@ impl Spans {
         for (digest, writes) in &self.stored_entries {
             // If no server executed an entry, its operation is unknown.
             let Some(&op) = self.operations_by_digest.get(digest) else { continue };
-            let leader = self.committed.get(digest);
+            let leader = self.committers.get(digest);
             let parent =
                 leader.and_then(|leader| self.latest_spans.get(&(op, (*leader).into()))).copied();
             for write in writes {
@@ -308,8 +318,8 @@ impl Spans {
                     parent,
                     name: "write to disk".to_owned(),
                     kind: INTERNAL,
-                    from: write.from,
-                    to: Some(write.to),
+                    start_ns: write.start_ns,
+                    end_ns: Some(write.end_ns),
                     outcome: None,
                 });
             }
@@ -324,7 +334,7 @@ impl Spans {
             attributes.push(message::Attribute::new("outcome", outcome.to_string()));
         }
 
-        let error = match (span.to, outcome) {
+        let error = match (span.end_ns, outcome) {
             (None, _) => Some("the trace ends before this operation completes"),
             (_, None) if span.kind == SERVER => Some("the server went down"),
             (_, Some(KvOutcome::Failed {})) => Some("failed without effect"),
@@ -338,8 +348,8 @@ impl Spans {
             parent_span_id: span.parent.map(id_of).unwrap_or_default(),
             name: span.name.clone(),
             kind: span.kind,
-            start_time_unix_nano: span.from.to_string(),
-            end_time_unix_nano: span.to.unwrap_or(self.last_ns).to_string(),
+            start_time_unix_nano: span.start_ns.to_string(),
+            end_time_unix_nano: span.end_ns.unwrap_or(self.last_ns).to_string(),
             attributes,
             events: Vec::new(),
             status: message::Status {

@@ -27,17 +27,36 @@ pub struct Outage {
     pub is_crash: bool,
 }
 
-/// One incarnation of a server. Its times are those of [`Outages::now`].
+/// A time on the run's clock: the highest time, in nanoseconds, that any server has recorded so
+/// far. Unlike a record's own time, it does not lag when the recording server's clock does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct RunTime(u64);
+
+impl RunTime {
+    fn plus_ns(self, ns: u64) -> RunTime {
+        RunTime(self.0.saturating_add(ns))
+    }
+}
+
+/// One incarnation of a server: the time from its start until it stops.
 #[derive(Clone, Copy, Debug)]
 struct Incarnation {
-    start: u64,
-    end: u64,
-    last: Stamp,
-    last_t_ns: u64,
+    start: RunTime,
+    end: RunTime,
+    last_record: Stamp,
+    /// The time of the last record, on the server's own clock.
+    last_record_t_ns: u64,
     runs_raft: bool,
-    /// Whether it would have more records if it were running: it runs Raft, whose timers keep
-    /// firing, or a call to it has failed. Other nodes may just be idle.
-    is_missed: bool,
+    /// Whether a call to the server has failed since its last record.
+    has_failed_call: bool,
+}
+
+impl Incarnation {
+    /// Whether it may be running although it writes no more records. A Raft server is never idle,
+    /// because its timers keep firing.
+    fn may_be_idle(&self) -> bool {
+        !self.runs_raft && !self.has_failed_call
+    }
 }
 
 /// Collects the outages of a run from its records, which must arrive in causal order and with their
@@ -45,66 +64,87 @@ struct Incarnation {
 #[derive(Debug, Default)]
 pub struct Outages {
     incarnations: BTreeMap<Server, Vec<Incarnation>>,
-    /// The servers whose crashes the trace records, as a test does.
-    controlled: BTreeSet<Server>,
-    /// The highest time of any server so far. Unlike a record's own time, it is not behind if that
-    /// server's clock is.
-    now: u64,
-    is_real: bool,
+    /// The servers whose crashes a test has recorded, so that none need to be inferred.
+    with_recorded_crashes: BTreeSet<Server>,
+    now: RunTime,
+    /// Whether the servers are real processes, not simulated ones.
+    is_real_cluster: bool,
 }
 
 impl Outages {
     /// Adds the next record.
     pub fn observe(&mut self, record: &Record) {
         if record.server().is_some() {
-            self.now = self.now.max(record.t_ns);
+            self.now = self.now.max(RunTime(record.t_ns));
+            self.is_real_cluster |= is_from_real_cluster(record);
         }
-        match record.event {
+        self.observe_failure(&record.event);
+        if let Some(server) = record.server() {
+            self.extend_incarnation(server, record);
+        }
+    }
+
+    /// Notes a recorded crash, or a failed call to a server.
+    fn observe_failure(&mut self, event: &Event) {
+        match *event {
             Event::Crash { server_id } => {
-                self.controlled.insert(server_id);
+                self.with_recorded_crashes.insert(server_id);
             }
             Event::RpcFailed { to, .. } => {
-                let callee = to.server().and_then(|to| self.incarnations.get_mut(&to)?.last_mut());
-                if let Some(callee) = callee.filter(|callee| !callee.is_missed) {
-                    // Date its end to the first failed call. Until then, it may have been idle.
+                // Date the callee's end to the first failed call. Until then, it may have been
+                // idle.
+                if let Some(server) = to.server()
+                    && let Some(incarnations) = self.incarnations.get_mut(&server)
+                    && let Some(callee) = incarnations.last_mut()
+                    && callee.may_be_idle()
+                {
                     callee.end = self.now;
-                    callee.is_missed = true;
+                    callee.has_failed_call = true;
                 }
             }
             _ => {}
         }
+    }
 
-        // Extend the server's current incarnation to this record, or begin its next one.
-        let Some(server) = record.server() else { return };
+    /// Extends the server's current incarnation to this record, or begins its next one.
+    fn extend_incarnation(&mut self, server: Server, record: &Record) {
         let incarnations = self.incarnations.entry(server).or_default();
-        let current = incarnations.pop_if(|current| current.last.inc == record.at.inc);
-        let runs_raft = record.state.is_some() || current.is_some_and(|current| current.runs_raft);
-        incarnations.push(Incarnation {
-            start: current.map_or(self.now, |current| current.start),
-            end: self.now,
-            last: record.at,
-            last_t_ns: record.t_ns,
-            runs_raft,
-            is_missed: runs_raft,
-        });
-        self.is_real |= is_from_real_cluster(record);
+        match incarnations.last_mut() {
+            Some(current) if current.last_record.inc == record.at.inc => {
+                current.end = self.now;
+                current.last_record = record.at;
+                current.last_record_t_ns = record.t_ns;
+                current.runs_raft |= record.state.is_some();
+                current.has_failed_call = false;
+            }
+            _ => incarnations.push(Incarnation {
+                start: self.now,
+                end: self.now,
+                last_record: record.at,
+                last_record_t_ns: record.t_ns,
+                runs_raft: record.state.is_some(),
+                has_failed_call: false,
+            }),
+        }
     }
 
     /// Returns the outages, by the last record before each.
     pub fn finish(&self) -> BTreeMap<Stamp, Outage> {
         let mut outages = BTreeMap::new();
         for (&server, incarnations) in &self.incarnations {
-            if self.controlled.contains(&server) {
+            if self.with_recorded_crashes.contains(&server) {
                 continue;
             }
             for (index, incarnation) in incarnations.iter().enumerate() {
                 // An incarnation had an outage if another one follows it, or if it is a real
                 // server's last one and falls silent well before the run ends.
-                let Incarnation { end, last, last_t_ns: t_ns, is_missed, .. } = *incarnation;
-                let deadline = end.saturating_add(MAX_STOP_SPREAD_NS);
+                let Incarnation { end, last_record: last, last_record_t_ns: t_ns, .. } =
+                    *incarnation;
+                let deadline = end.plus_ns(MAX_STOP_SPREAD_NS);
+                let fell_silent = !incarnation.may_be_idle() && self.now > deadline;
                 let is_crash = match incarnations.get(index + 1) {
                     Some(next) => self.others_go_on(server, end, deadline.min(next.start)),
-                    None if self.is_real && is_missed && self.now > deadline => {
+                    None if self.is_real_cluster && fell_silent => {
                         self.others_go_on(server, end, deadline)
                     }
                     None => continue,
@@ -116,13 +156,13 @@ impl Outages {
     }
 
     /// Whether another server that had started at time `from` still ran after `until`.
-    fn others_go_on(&self, server: Server, from: u64, until: u64) -> bool {
+    fn others_go_on(&self, server: Server, from: RunTime, until: RunTime) -> bool {
         for (other, incarnations) in &self.incarnations {
             let started = incarnations.partition_point(|incarnation| incarnation.start <= from);
             let Some(running) = incarnations[..started].last() else { continue };
-            // A server that never restarts and is never missed may be idle, so it counts as
-            // running.
-            let may_be_idle = started == incarnations.len() && !running.is_missed;
+            // Count a server as running if it may just be idle and does not restart later.
+            let restarts_later = started < incarnations.len();
+            let may_be_idle = running.may_be_idle() && !restarts_later;
             if *other != server && (running.end > until || may_be_idle) {
                 return true;
             }

@@ -2,8 +2,8 @@
 
 use tracecheck_judge::wording::{ellipsize, escape_control, server_or_none, timer_name};
 use tracecheck_schema::{
-    EntryId, Event, Holding, Index, KitEvent, Record, RejectReason, Says, Server, Shard,
-    ShardStatus, format_fields,
+    EntryId, Event, Holding, KitEvent, Record, RejectReason, Says, Server, Shard, ShardStatus,
+    format_fields,
 };
 
 /// The default width of a phrase, in characters. Phrases wrap in narrower columns.
@@ -140,11 +140,6 @@ pub fn is_rule_declaration(record: &Record) -> bool {
 
 /// Describes the events of a user's protocol.
 fn protocol_phrase(event: &Event) -> Option<String> {
-    let format_message = |method: &str, is_reply: bool, text: &str| match text {
-        _ if !is_reply => format!("{method}({text})"),
-        "()" => format!("{method} reply"),
-        _ => format!("{method} reply: {text}"),
-    };
     Some(match event {
         Event::NodeStart {} => "starts".to_owned(),
         Event::Logged { name, fields, .. } => match KitEvent::decode(event) {
@@ -175,6 +170,17 @@ fn protocol_phrase(event: &Event) -> Option<String> {
         Event::FaultsEnd {} => "all faults end".to_owned(),
         _ => return None,
     })
+}
+
+/// Formats an RPC's request with its arguments, or its reply with any result.
+fn format_message(method: &str, is_reply: bool, text: &str) -> String {
+    if !is_reply {
+        format!("{method}({text})")
+    } else if text == "()" {
+        format!("{method} reply")
+    } else {
+        format!("{method} reply: {text}")
+    }
 }
 
 /// Describes the events of a sharded store.
@@ -227,10 +233,15 @@ pub(crate) fn format_shards(shards: &[(Shard, Holding)]) -> String {
         let matching_shards = shards.iter().filter(|(_, holding)| holding.status == status);
         matching_shards.map(|(shard, _)| format!(" {shard}")).collect()
     };
-    let (served, frozen) =
-        (format_with_status(ShardStatus::Serving), format_with_status(ShardStatus::Frozen));
-    let served = if served.is_empty() { " no shard" } else { &served };
-    format!("serves{served}{}{frozen}", if frozen.is_empty() { "" } else { ", frozen" })
+    let served = format_with_status(ShardStatus::Serving);
+    let frozen = format_with_status(ShardStatus::Frozen);
+
+    let mut text =
+        if served.is_empty() { "serves no shard".to_owned() } else { format!("serves{served}") };
+    if !frozen.is_empty() {
+        text += &format!(", frozen{frozen}");
+    }
+    text
 }
 
 /// Describes log, disk and snapshot events.
@@ -238,12 +249,12 @@ fn log_phrase(event: &Event) -> Option<String> {
     let format_vote = |to: &Option<Server>| to.map_or("-".to_owned(), |to| to.to_string());
     Some(match event {
         Event::AppendEntry { to, term, entries, prev_index, leader_commit, .. } => {
-            match (entries.is_empty(), prev_index) {
-                (true, 0) => format!("heartbeat to {to} t{term}"),
-                (true, prev) => {
-                    format!("sends {to} commit index {leader_commit}, after {prev} t{term}")
-                }
-                (false, _) => format!("sends {} to {to} t{term}", format_indexes(entries)),
+            if !entries.is_empty() {
+                format!("sends {} to {to} t{term}", format_indexes(entries))
+            } else if *prev_index == 0 {
+                format!("heartbeat to {to} t{term}")
+            } else {
+                format!("sends {to} commit index {leader_commit}, after {prev_index} t{term}")
             }
         }
         Event::AppendConfirm { to, match_index, term } => {
@@ -256,6 +267,7 @@ fn log_phrase(event: &Event) -> Option<String> {
             let last = entries.last().map_or(*snap_index, |EntryId(index, _, _)| *index);
             format!("restores t{term} vote {}{snapshot} log {last}", format_vote(voted_for))
         }
+        // A write from index 0 changes only the term and the vote.
         Event::LogWrite { term, voted_for, from: 0, .. } => {
             format!("writes t{term} vote {}", server_or_none(*voted_for))
         }
@@ -371,19 +383,19 @@ fn format_reason(reason: Option<RejectReason>) -> &'static str {
 
 /// Formats the indexes of entries: `3` or `3–5`.
 fn format_indexes(entries: &[EntryId]) -> String {
-    let index =
-        |entry: Option<&EntryId>| -> Index { entry.map_or(0, |EntryId(index, _, _)| *index) };
-    match (index(entries.first()), index(entries.last())) {
-        (first, last) if first == last => first.to_string(),
-        (first, last) => format!("{first}–{last}"),
-    }
+    let first = entries.first().map_or(0, |EntryId(index, _, _)| *index);
+    let last = entries.last().map_or(0, |EntryId(index, _, _)| *index);
+    if first == last { first.to_string() } else { format!("{first}–{last}") }
 }
 
 /// Formats the indexes and terms of entries: `3–5 (t2)` or `3–5 (t1–t2)`.
 pub(crate) fn format_entries(entries: &[EntryId]) -> String {
-    let term = |entry: Option<&EntryId>| entry.map_or(0, |EntryId(_, term, _)| *term);
-    match (term(entries.first()), term(entries.last())) {
-        (first, last) if first == last => format!("{} (t{first})", format_indexes(entries)),
-        (first, last) => format!("{} (t{first}–t{last})", format_indexes(entries)),
+    let indexes = format_indexes(entries);
+    let first = entries.first().map_or(0, |EntryId(_, term, _)| *term);
+    let last = entries.last().map_or(0, |EntryId(_, term, _)| *term);
+    if first == last {
+        format!("{indexes} (t{first})")
+    } else {
+        format!("{indexes} (t{first}–t{last})")
     }
 }

@@ -34,8 +34,8 @@ pub struct ReadError {
 }
 
 impl ReadError {
-    /// Returns an error about the whole file. [`Problem`] is exhaustive, so it cannot gain a
-    /// variant.
+    /// Returns an error about the whole file. It poses as an I/O error, because a new variant of
+    /// [`Problem`] would break users' matches.
     pub(crate) fn unsupported(reason: impl Into<String>) -> ReadError {
         let error = std::io::Error::new(std::io::ErrorKind::InvalidData, reason.into());
         ReadError { line: 0, problem: Problem::Io(error) }
@@ -151,7 +151,8 @@ impl<R: BufRead> Reader<R> {
         let input = Text::new(input);
         let buffer = Vec::new();
         let mut reader = Reader { input, line: 0, buffer, declared_events: None, converted: None };
-        if !reader.fill()? {
+        let has_line = reader.read_next_line()?;
+        if !has_line {
             return Err(ReadError { line: 0, problem: Problem::Empty });
         }
         match reader.parse(Expected::Header) {
@@ -164,7 +165,10 @@ impl<R: BufRead> Reader<R> {
                 Err(reader.error(Problem::NotAHeader("it is a record".to_owned())))
             }
             Err(_) if reader.is_tracing_log() => Ok((reader.convert()?, reader)),
-            Err(error) => Err(reader.other_format().map_or(error, ReadError::unsupported)),
+            Err(error) => match reader.recognize_other_format() {
+                Some(advice) => Err(ReadError::unsupported(advice)),
+                None => Err(error),
+            },
         }
     }
 
@@ -188,7 +192,8 @@ impl<R: BufRead> Reader<R> {
                 Err(error) if error.is_cut() => cut_line = Some(error.line),
                 Err(error) => return Err(error),
             }
-            if !self.fill()? {
+            let has_line = self.read_next_line()?;
+            if !has_line {
                 break;
             }
         }
@@ -209,8 +214,8 @@ impl<R: BufRead> Reader<R> {
         })
     }
 
-    /// Returns a message that names the input's format, if it is a known one.
-    fn other_format(&mut self) -> Option<String> {
+    /// Reads more of the input, and returns a message that names its format, if it is a known one.
+    fn recognize_other_format(&mut self) -> Option<String> {
         (&mut self.input).take(MAX_SAMPLE_BYTES).read_to_end(&mut self.buffer).ok()?;
         let start = String::from_utf8_lossy(&self.buffer);
         other_formats::history(&start).or_else(|| other_formats::output(&start))
@@ -222,7 +227,7 @@ impl<R: BufRead> Reader<R> {
         if let Some(converted) = &mut self.converted {
             return converted.next_record();
         }
-        match self.fill() {
+        match self.read_next_line() {
             Ok(false) => None,
             Ok(true) => Some(self.parse(Expected::Record).and_then(|line| match line {
                 Line::Record(record) => Ok((self.line, record)),
@@ -237,7 +242,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Reads the next non-blank line into the buffer. Returns false at the end of the input.
-    fn fill(&mut self) -> Result<bool, ReadError> {
+    fn read_next_line(&mut self) -> Result<bool, ReadError> {
         loop {
             self.buffer.clear();
             self.line += 1;

@@ -45,7 +45,7 @@ pub struct Stats {
     /// The number of lost messages whose kind is not recorded in the trace.
     pub lost_unknown: u64,
     /// The time of the latest new commit.
-    last_commit: u64,
+    last_commit_ns: u64,
     /// The longest period without a new commit, up to that time.
     commit_gap: Gap,
     /// The number of crashes among the outages.
@@ -113,7 +113,7 @@ impl Stats {
             operations: Operations::default(),
             kv_messages: BTreeMap::new(),
             lost_unknown: 0,
-            last_commit: 0,
+            last_commit_ns: 0,
             commit_gap: (0, 0),
             unrecorded_crashes: 0,
         }
@@ -186,7 +186,9 @@ impl Stats {
 
     fn end_reign(&mut self, server: Server, t_ns: u64) {
         let latest = self.leaders.iter_mut().rev().find(|reign| reign.server == server);
-        if let Some(reign) = latest.filter(|reign| reign.until_ns.is_none()) {
+        if let Some(reign) = latest
+            && reign.until_ns.is_none()
+        {
             reign.until_ns = Some(t_ns.max(reign.from_ns));
         }
     }
@@ -199,8 +201,8 @@ impl Stats {
         }
         self.committed = index;
         self.commits += 1;
-        self.commit_gap = longer_gap(self.commit_gap, (self.last_commit, t_ns));
-        self.last_commit = self.last_commit.max(t_ns);
+        self.commit_gap = longer_gap(self.commit_gap, (self.last_commit_ns, t_ns));
+        self.last_commit_ns = self.last_commit_ns.max(t_ns);
     }
 
     /// Returns the number of events with this action.
@@ -251,7 +253,7 @@ impl Stats {
 
     /// Returns the longest period without a new commit.
     pub fn longest_commit_gap(&self) -> Gap {
-        longer_gap(self.commit_gap, (self.last_commit, self.end_ns))
+        longer_gap(self.commit_gap, (self.last_commit_ns, self.end_ns))
     }
 }
 

@@ -14,13 +14,15 @@ impl Stopwatch {
     /// becomes 0.
     pub fn convert(&mut self, mut record: Record) -> Record {
         if is_from_real_cluster(&record) {
-            record.t_ns = record.t_ns.saturating_sub(*self.start.get_or_insert(record.t_ns));
+            let start = *self.start.get_or_insert(record.t_ns);
+            record.t_ns = record.t_ns.saturating_sub(start);
         }
         record
     }
 
     /// Converts a time that a user has given, if it is so large that it must count from 1970.
     pub fn since_start(&self, ns: u64) -> u64 {
+        // No run lasts for half of the time since 1970.
         match self.start {
             Some(start) if ns > start / 2 => ns.saturating_sub(start),
             _ => ns,

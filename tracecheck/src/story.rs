@@ -7,7 +7,7 @@
 use crate::Witness;
 use crate::columns::{format_seconds, wrap};
 use crate::phrase::{format_shards, phrase};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_judge::shards::{EntryKind, Shards, Transition, find};
 use tracecheck_judge::wording::{ellipsize, escape_control};
 use tracecheck_schema::{
@@ -102,7 +102,7 @@ pub struct Story {
     notes: BTreeMap<Stamp, Vec<String>>,
     extra_records: Vec<Stamp>,
     /// The notes on an entry whose line is written at the ShardState record that follows it.
-    pending: Vec<String>,
+    pending_notes: Vec<String>,
     lines: Vec<Line>,
 }
 
@@ -118,7 +118,7 @@ impl Story {
             shards: Shards::default(),
             notes,
             extra_records: Vec::new(),
-            pending: Vec::new(),
+            pending_notes: Vec::new(),
             lines: Vec::new(),
         }
     }
@@ -132,7 +132,7 @@ impl Story {
     /// Adds the next record.
     pub fn push(&mut self, record: &Record) {
         self.shards.observe(record);
-        self.pending.extend(self.notes.remove(&record.at).unwrap_or_default());
+        self.pending_notes.extend(self.notes.remove(&record.at).unwrap_or_default());
 
         // An entry's line is written at the ShardState record that follows it.
         let is_entry = matches!(record.event, Event::Executed { .. } | Event::ShardCommand { .. });
@@ -143,7 +143,7 @@ impl Story {
             return;
         }
 
-        let notes = std::mem::take(&mut self.pending);
+        let notes = std::mem::take(&mut self.pending_notes);
         let is_witness = !notes.is_empty();
         let Description { node_name, text, weight } = match self.describe(record, is_witness) {
             Some(description) => description,
@@ -265,8 +265,8 @@ impl Story {
 
     /// Returns the indexes of all witnesses and of the most important other lines, in order.
     fn select_lines(&self, limit: usize) -> Vec<usize> {
-        // Sort from least to most important. The last lines, a third of the limit, come before all
-        // but the witnesses, because they lead up to the failure.
+        // Sort from least to most important. The last lines, up to a third of the limit, outrank
+        // all others except witnesses, because they lead up to the failure.
         let mut indexes: Vec<usize> = (0..self.lines.len()).collect();
         indexes.sort_by_key(|&index| {
             let weight = self.lines[index].weight;
@@ -275,7 +275,8 @@ impl Story {
         });
 
         let witnesses = self.lines.iter().filter(|line| line.weight == Weight::Witness).count();
-        let mut selected = indexes.split_off(indexes.len().saturating_sub(limit.max(witnesses)));
+        let omitted = indexes.len().saturating_sub(limit.max(witnesses));
+        let mut selected = indexes.split_off(omitted);
         selected.sort_unstable();
         selected
     }
@@ -358,15 +359,15 @@ fn step_line(shards: &Shards, controllers: &[Node], record: &Record) -> Option<S
 /// nothing for a run without groups.
 pub fn group_states(records: &[Record]) -> Vec<(GroupId, String)> {
     let mut shards = Shards::default();
-    let mut is_up = BTreeMap::new();
+    let mut down = BTreeSet::new();
     for record in records {
         shards.observe(record);
         match record.event {
             Event::ServerStart { server_id } => {
-                is_up.insert(server_id, true);
+                down.remove(&server_id);
             }
             Event::Crash { server_id } => {
-                is_up.insert(server_id, false);
+                down.insert(server_id);
             }
             _ => {}
         }
@@ -374,11 +375,12 @@ pub fn group_states(records: &[Record]) -> Vec<(GroupId, String)> {
 
     let mut states = Vec::new();
     for (group, servers) in shards.groups() {
+        // Skip a group until the status of each of its shards is known.
         let holdings = (0..SHARDS).map(|shard| Some((shard, shards.latest(group, shard)?.holding)));
         let Some(holdings) = holdings.collect::<Option<Vec<_>>>() else { continue };
         let mut description = format_shards(&holdings);
 
-        let stopped = servers.iter().filter(|server| is_up.get(*server) == Some(&false));
+        let stopped = servers.iter().filter(|server| down.contains(*server));
         let stopped: String = stopped.map(|server| format!(" {}", Node::from(*server))).collect();
         if !stopped.is_empty() {
             description += &format!("; down:{stopped}");
@@ -398,6 +400,7 @@ pub fn shard_of_failure(records: &[Record], witnesses: &[Witness], message: &str
     }
 
     // Prefer a shard that the message names, because a snapshot or a layout covers all shards.
+    // Shard numbers have one digit.
     for rest in message.split("shard ").skip(1) {
         if let Some(digit) = rest.chars().next().and_then(|first| first.to_digit(10)) {
             return Some(digit as Shard);

@@ -22,6 +22,7 @@ impl Subjects {
     pub fn observe(&mut self, event: &Event) {
         match event {
             Event::Invoke { op, call } if !self.calls.contains_key(op) => {
+                // This is how the labs' service encodes the request in a log entry.
                 if let Ok(request) = postcard::to_stdvec(&(op, call)) {
                     self.by_digest.insert(xxh3_64(&request), *op);
                 }

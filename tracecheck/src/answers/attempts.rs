@@ -215,8 +215,6 @@ impl Collector {
         cause: Option<usize>,
     ) {
         let delivered = cause.and_then(|cause| self.messages.get(&cause)).copied();
-        let granted = Decision { position, is_granted: true };
-        let refused = Decision { position, is_granted: false };
         match record.event {
             // The request travels to the voter.
             Event::Send {
@@ -236,33 +234,17 @@ impl Collector {
             }
 
             // The voter decides.
-            Event::PreVoteConfirm { candidate_server_id: candidate, term, .. } => {
-                self.decide(
-                    Link { candidate, voter: server, phase: Phase::PreVote },
-                    term,
-                    granted,
-                );
+            Event::PreVoteConfirm { candidate_server_id: candidate, term, .. }
+            | Event::PreVoteReject { candidate_server_id: candidate, term, .. } => {
+                let link = Link { candidate, voter: server, phase: Phase::PreVote };
+                let is_granted = matches!(record.event, Event::PreVoteConfirm { .. });
+                self.decide(link, term, Decision { position, is_granted });
             }
-            Event::PreVoteReject { candidate_server_id: candidate, term, .. } => {
-                self.decide(
-                    Link { candidate, voter: server, phase: Phase::PreVote },
-                    term,
-                    refused,
-                );
-            }
-            Event::VoteConfirm { candidate_server_id: candidate, term, .. } => {
-                self.decide(
-                    Link { candidate, voter: server, phase: Phase::Election },
-                    term,
-                    granted,
-                );
-            }
-            Event::VoteReject { candidate_server_id: candidate, term, .. } => {
-                self.decide(
-                    Link { candidate, voter: server, phase: Phase::Election },
-                    term,
-                    refused,
-                );
+            Event::VoteConfirm { candidate_server_id: candidate, term, .. }
+            | Event::VoteReject { candidate_server_id: candidate, term, .. } => {
+                let link = Link { candidate, voter: server, phase: Phase::Election };
+                let is_granted = matches!(record.event, Event::VoteConfirm { .. });
+                self.decide(link, term, Decision { position, is_granted });
             }
 
             // The reply travels back.

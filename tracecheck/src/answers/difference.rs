@@ -63,24 +63,30 @@ fn is_same(left: &Record, right: &Record) -> bool {
 
 /// Points out the words in which two similar texts differ, in a sentence with a leading space.
 fn describe_changed_words(texts: [&str; 2], names: &[String; 2]) -> String {
-    let [mut old, mut new] = texts.map(|text| Vec::from_iter(text.split(' ')));
-    let is_same_word =
-        |(left, right): &(&&str, &&str)| left.trim_end_matches(',') == right.trim_end_matches(',');
+    let [old_words, new_words] = texts.map(|text| Vec::from_iter(text.split(' ')));
+    let [old_name, new_name] = names;
 
     // Remove the common words at the start, and then those at the end.
-    let prefix = old.iter().zip(&new).take_while(is_same_word).count();
-    old.drain(..prefix);
-    new.drain(..prefix);
-    let suffix = old.iter().rev().zip(new.iter().rev()).take_while(is_same_word).count();
-    let old = old[..old.len() - suffix].join(" ");
-    let new = new[..new.len() - suffix].join(" ");
+    let prefix = count_common_words(old_words.iter(), new_words.iter());
+    let old_rest = &old_words[prefix..];
+    let new_rest = &new_words[prefix..];
+    let suffix = count_common_words(old_rest.iter().rev(), new_rest.iter().rev());
+    let old = old_rest[..old_rest.len() - suffix].join(" ");
+    let new = new_rest[..new_rest.len() - suffix].join(" ");
 
     match (old.trim_end_matches(','), new.trim_end_matches(',')) {
         ("", "") => String::new(),
-        (old, "") => format!(" Only {} has “{old}”.", names[0]),
-        ("", new) => format!(" Only {} has “{new}”.", names[1]),
+        (old, "") => format!(" Only {old_name} has “{old}”."),
+        ("", new) => format!(" Only {new_name} has “{new}”."),
         (old, new) => format!(" The difference is “{old}” versus “{new}”."),
     }
+}
+
+/// Counts the words with which both sequences begin, ignoring a comma after a word.
+fn count_common_words<'a, I: Iterator<Item = &'a &'a str>>(left: I, right: I) -> usize {
+    left.zip(right)
+        .take_while(|(left, right)| left.trim_end_matches(',') == right.trim_end_matches(','))
+        .count()
 }
 
 impl Inquiry<'_> {
@@ -101,17 +107,19 @@ impl Inquiry<'_> {
         };
 
         let names = names.map(escape_control);
+        let [old_name, new_name] = &names;
+        let [old_position, new_position] = positions;
         conclusion += &format!("The runs differ after {}", pluralize(common as u64, "event"));
-        conclusion += &match positions {
-            [Some(left), Some(right)] => self.describe_difference(earlier, left, right, &names),
-            [None, _] => format!(": {} ends there.", names[0]),
-            [_, None] => format!(": {} ends there.", names[1]),
+        conclusion += &match (old_position, new_position) {
+            (Some(old), Some(new)) => self.describe_difference(earlier, old, new, &names),
+            (None, _) => format!(": {old_name} ends there."),
+            (_, None) => format!(": {new_name} ends there."),
         };
 
-        let lines = self.events_before(positions[1].unwrap_or(self.records.len()));
+        let lines = self.events_before(new_position.unwrap_or(self.records.len()));
         let continuations = [
-            earlier.continuation(&names[0], positions[0], length),
-            self.continuation(&names[1], positions[1], length),
+            earlier.continuation(old_name, old_position, length),
+            self.continuation(new_name, new_position, length),
         ];
         Comparison {
             answer: Answer { title, conclusion, lines },
@@ -135,19 +143,20 @@ impl Inquiry<'_> {
         lines
     }
 
-    /// Says how the earlier run's record at `left` differs from this run's record at `right`. The
-    /// text continues a sentence.
+    /// Says how the earlier run's record at `old_position` differs from this run's record at
+    /// `new_position`. The text continues a sentence.
     fn describe_difference(
         &self,
         earlier: &Inquiry<'_>,
-        left: usize,
-        right: usize,
+        old_position: usize,
+        new_position: usize,
         names: &[String; 2],
     ) -> String {
         let [old_name, new_name] = names;
-        let (old, new) = (&earlier.records[left], &self.records[right]);
-        let (old_text, new_text) = (earlier.event_line(left).text, self.event_line(right).text);
-        let (old_place, new_place) = (earlier.place(left), self.place(right));
+        let (old, new) = (&earlier.records[old_position], &self.records[new_position]);
+        let (old_text, new_text) =
+            (earlier.event_line(old_position).text, self.event_line(new_position).text);
+        let (old_place, new_place) = (earlier.place(old_position), self.place(new_position));
 
         // The events differ visibly.
         if old_text != new_text {
@@ -164,7 +173,10 @@ impl Inquiry<'_> {
         // The events look the same, but happen at different times.
         let both = format!(". Both have “{new_text}” next ({new_place} in {new_name})");
         if old.t_ns != new.t_ns {
-            let gap = match earlier.printed_time(left).abs_diff(self.printed_time(right)) {
+            let gap = match earlier
+                .printed_time(old_position)
+                .abs_diff(self.printed_time(new_position))
+            {
                 0 => "less than 0.1 ms".to_owned(),
                 gap => self.format_duration(gap),
             };
@@ -174,9 +186,13 @@ impl Inquiry<'_> {
 
         // Only details differ, so name the fields.
         let mut changes = Vec::new();
-        for ((name, old), (_, new)) in self.all_fields(old).into_iter().zip(self.all_fields(new)) {
-            if old != new {
-                changes.push(format!("{name} is {old} in {old_name} and {new} in {new_name}"));
+        let old_fields = self.all_fields(old);
+        let new_fields = self.all_fields(new);
+        for ((field, old_value), (_, new_value)) in old_fields.iter().zip(&new_fields) {
+            if old_value != new_value {
+                changes.push(format!(
+                    "{field} is {old_value} in {old_name} and {new_value} in {new_name}"
+                ));
             }
         }
         if changes.is_empty() {
@@ -190,7 +206,7 @@ impl Inquiry<'_> {
         format!("{} at {}", self.records[position].at, self.time(position))
     }
 
-    /// Returns the fields of a record's body and state, and its cause.
+    /// Returns the names and values of the fields of a record's body and state, and of its cause.
     fn all_fields(&self, record: &Record) -> Vec<(String, String)> {
         let mut fields = crate::fields::describe(&record.event, &self.subjects);
         let cause = record.cause.map_or("none".to_owned(), |cause| cause.to_string());

@@ -57,7 +57,7 @@ impl Inquiry<'_> {
     fn timer_restarts(&self, server: Server, since: usize) -> Vec<Restart> {
         let mut restarts = Vec::new();
         // Going backwards, a refusal comes before its request.
-        let mut refused = None;
+        let mut refused_candidate = None;
         for (position, record) in self.records.iter().enumerate().skip(since).rev() {
             if record.server() != Some(server) {
                 continue;
@@ -68,10 +68,11 @@ impl Inquiry<'_> {
                 }
                 Event::VoteReject { candidate_server_id, .. }
                 | Event::PreVoteReject { candidate_server_id, .. } => {
-                    refused = Some(*candidate_server_id);
+                    refused_candidate = Some(*candidate_server_id);
                 }
                 Event::Recv { kind, from, term, armed, .. } => {
-                    let is_refused = refused.take() == Some(*from);
+                    let is_refused = refused_candidate == Some(*from);
+                    refused_candidate = None;
                     if !armed.contains(&Timer::Election) {
                         continue;
                     }

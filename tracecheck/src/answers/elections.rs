@@ -54,13 +54,13 @@ impl Inquiry<'_> {
     pub fn elections(&self, server: Server) -> Answer {
         let folds = self.fold_attempts(server, 0);
         let mut lines = Vec::new();
-        let mut won = Vec::new();
-        let mut failed = 0;
+        let mut won_terms = Vec::new();
+        let mut failed_attempts = 0;
         for fold in &folds {
             let first = fold.attempts[0];
             match first.ending() {
-                Some(Ending::Won) => won.push(first.term),
-                _ => failed += fold.attempts.len() as u64,
+                Some(Ending::Won) => won_terms.push(first.term),
+                _ => failed_attempts += fold.attempts.len() as u64,
             }
             let text = format!("{}: {}", self.label_fold(fold), self.describe_fold(fold));
             let is_setback = first.ending() != Some(Ending::Won);
@@ -69,16 +69,18 @@ impl Inquiry<'_> {
                 lines.push(Line { is_detail: true, ..self.line(voters.position, voters.label()) });
             }
         }
-        lines.extend(self.timer_line(server));
+        if let Some(line) = self.timer_line(server) {
+            lines.push(line);
+        }
 
-        let failures = pluralize(failed, "attempt");
-        let conclusion = match (&won[..], failed) {
+        let failures = pluralize(failed_attempts, "attempt");
+        let conclusion = match (&won_terms[..], failed_attempts) {
             ([], 0) => {
                 format!("{server} never asked for votes. {}", self.describe_timer(server, 0))
             }
             ([], _) => format!("{server} never became the leader, in {failures}."),
-            (_, 0) => format!("{server} won {}, and lost no attempt.", format_terms(&won)),
-            _ => format!("{server} won {}; {failures} did not succeed.", format_terms(&won)),
+            (_, 0) => format!("{server} won {}, and lost no attempt.", format_terms(&won_terms)),
+            _ => format!("{server} won {}; {failures} did not succeed.", format_terms(&won_terms)),
         };
         Answer { title: format!("Elections of {server}"), conclusion, lines }
     }
@@ -191,7 +193,11 @@ impl Inquiry<'_> {
     /// Names a fold's attempts, with their period if there are several.
     fn label_fold(&self, fold: &Fold<'_>) -> String {
         let name = name_attempts(fold);
-        let [first, .., last] = fold.attempts[..] else { return name };
+        if fold.attempts.len() == 1 {
+            return name;
+        }
+        let first = fold.attempts[0];
+        let last = fold.attempts[fold.attempts.len() - 1];
         format!("{name}, started from {} to {}", self.time(first.start), self.time(last.start))
     }
 

@@ -27,7 +27,7 @@ pub(crate) struct FaultPeriod {
     pub(crate) text: String,
     /// The start time. Several links can be cut at the same time, each with a separate event.
     #[serde(skip)]
-    since: u64,
+    start_ns: u64,
 }
 
 /// The index and the time of a record.
@@ -145,7 +145,7 @@ impl Faults {
     fn begin(&mut self, now: Moment, server: Server, fault: Fault, text: String) {
         // Continue the current period if nothing has changed, or if it began at this very time.
         if let Some(period) = self.current.get_mut(&(server, fault))
-            && (period.text == text || period.since == now.t_ns)
+            && (period.text == text || period.start_ns == now.t_ns)
         {
             period.text = text;
             return;
@@ -153,7 +153,7 @@ impl Faults {
 
         self.end(now, server, fault);
         let period =
-            FaultPeriod { server, fault, from: now.index, to: None, text, since: now.t_ns };
+            FaultPeriod { server, fault, from: now.index, to: None, text, start_ns: now.t_ns };
         self.current.insert((server, fault), period);
     }
 
@@ -162,7 +162,7 @@ impl Faults {
         let Some(period) = self.current.remove(&(server, fault)) else { return };
         // Drop a period that took no time, or that is over by the first record. Records before
         // the first one also have index 0.
-        if period.since != now.t_ns && now.index > 0 {
+        if period.start_ns != now.t_ns && now.index > 0 {
             self.ended.push(FaultPeriod { to: Some(now.index), ..period });
         }
     }

@@ -78,6 +78,7 @@ impl Answer {
         let stamp_width = stamp_width.unwrap_or(0);
         for line in &self.lines {
             let indent = if line.is_detail { "  " } else { "" };
+            // Only the first row of a wrapped line has the time and the record's ID.
             let mut head =
                 format!("{:>9} {:<stamp_width$} {indent}", line.time, line.at.to_string());
             let margin = head.len();
@@ -148,7 +149,8 @@ pub struct Inquiry<'a> {
     pub(crate) faults: Vec<FaultPeriod>,
     pub(crate) subjects: Subjects,
     overwrites: BTreeMap<usize, Overwrite>,
-    /// For each message that has not arrived, the record of its loss if that is beyond doubt.
+    /// The messages that have not arrived, by the position at which they were sent. The value is
+    /// the position of the record of the loss, if one certainly belongs to this message.
     undelivered: FxHashMap<usize, Option<usize>>,
     /// The positions of the records about each operation.
     operations: BTreeMap<Op, Vec<usize>>,
@@ -159,6 +161,7 @@ impl<'a> Inquiry<'a> {
     /// Indexes a run. The records must be in causal order, with times since the start of the run.
     /// The times of a DistributedClocks log or of a history must be line numbers.
     pub fn new(header: &'a Header, records: &'a [Record]) -> Inquiry<'a> {
+        // The header that is made up for another tool's history names no kit and no servers.
         let is_history = header.kit.is_empty() && header.servers.is_empty();
         let has_line_numbers = is_history || header.kit == TRACING_KIT;
         Inquiry::after(Background::new(header), header, records, has_line_numbers)
@@ -228,9 +231,11 @@ impl<'a> Inquiry<'a> {
 
     /// Formats the time of a record: `1.2345 s`.
     fn time(&self, position: usize) -> String {
-        match self.records[position].t_ns {
-            line if self.has_line_numbers => format!("line {line}"),
-            t_ns => format!("{} s", format_seconds(t_ns)),
+        let t_ns = self.records[position].t_ns;
+        if self.has_line_numbers {
+            format!("line {t_ns}")
+        } else {
+            format!("{} s", format_seconds(t_ns))
         }
     }
 
@@ -245,11 +250,14 @@ impl<'a> Inquiry<'a> {
         if self.has_line_numbers { t_ns } else { t_ns - t_ns % PRINTED_RESOLUTION_NS }
     }
 
-    fn format_duration(&self, ns: u64) -> String {
-        match ns {
-            lines if self.has_line_numbers => pluralize(lines, "line"),
-            ..1_000_000_000 => format!("{:.1} ms", ns as f64 / 1e6),
-            _ => format!("{:.2} s", ns as f64 / 1e9),
+    /// Formats a length of time, which is in nanoseconds or lines.
+    fn format_duration(&self, length: u64) -> String {
+        if self.has_line_numbers {
+            pluralize(length, "line")
+        } else if length < 1_000_000_000 {
+            format!("{:.1} ms", length as f64 / 1e6)
+        } else {
+            format!("{:.2} s", length as f64 / 1e9)
         }
     }
 

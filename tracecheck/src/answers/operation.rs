@@ -42,6 +42,12 @@ struct Entry {
     committed: Option<usize>,
 }
 
+/// The record in which the service applied an entry.
+struct Execution {
+    position: usize,
+    is_refused: bool,
+}
+
 /// A request, a forwarded request or a reply.
 struct Message {
     position: usize,
@@ -59,8 +65,8 @@ struct Journey {
     steps: BTreeMap<usize, Line>,
     attempts: u64,
     entries: IndexMap<EntryKey, Entry>,
-    /// The position of each entry's first execution, or `None` if the service refused it.
-    executions: BTreeMap<(Option<GroupId>, Index), Option<usize>>,
+    /// The first execution at each index of each group's log.
+    executions: BTreeMap<(Option<GroupId>, Index), Execution>,
     /// Each server's last forward or result, whose message is the next that it sends.
     announced: BTreeMap<Node, usize>,
     messages: Vec<Message>,
@@ -85,17 +91,22 @@ impl Inquiry<'_> {
         if journey.attempts > 1 {
             sentences.push(format!("Its client made {} attempts.", journey.attempts));
         }
-        sentences.extend(describe_forwards(&journey.messages));
-        sentences.extend(self.describe_entries(&mut journey, op));
-        sentences.extend(self.describe_execution(&journey, op));
+        if let Some(forwards) = describe_forwards(&journey.messages) {
+            sentences.push(forwards);
+        }
+        sentences.extend(self.follow_entries_to_end(&mut journey, op));
+        if let Some(execution) = self.describe_execution(&journey, op) {
+            sentences.push(execution);
+        }
         sentences.extend(self.describe_last_losses(&journey.messages));
 
         let lines = fold_repetitions(journey.steps.into_values());
         Some(Answer { title: self.name_operation(op), conclusion: sentences.join(" "), lines })
     }
 
-    /// Says how each of an operation's entries ended, or counts them if there are many.
-    fn describe_entries(&self, journey: &mut Journey, op: Op) -> Vec<String> {
+    /// Adds the overwrites of an operation's entries to the journey. Returns a sentence on how each
+    /// entry ended, or one that counts them if there are many.
+    fn follow_entries_to_end(&self, journey: &mut Journey, op: Op) -> Vec<String> {
         let entries = std::mem::take(&mut journey.entries);
         if entries.is_empty() && self.is_write_in_raft(op) {
             return vec!["No log entry is known to hold it.".to_owned()];
@@ -103,7 +114,7 @@ impl Inquiry<'_> {
 
         let mut fates = Vec::new();
         for (key, entry) in &entries {
-            fates.push(self.describe_fate(journey, *key, entry));
+            fates.push(self.follow_entry_to_end(journey, *key, entry));
         }
         if fates.len() <= MAX_DESCRIBED_ENTRIES {
             return fates;
@@ -123,15 +134,16 @@ impl Inquiry<'_> {
         if journey.executions.is_empty() {
             return None;
         }
-        let Some(position) = journey.executions.values().flatten().min() else {
+        let successes = journey.executions.values().filter(|execution| !execution.is_refused);
+        let Some(position) = successes.map(|execution| execution.position).min() else {
             return Some("The service refused to execute it.".to_owned());
         };
 
         if self.completion(op).is_some_and(|completion| completion.outcome.is_ok()) {
             return None;
         }
-        let node = self.records[*position].at.node;
-        Some(format!("{node} executed it at {}.", self.time(*position)))
+        let node = self.records[position].at.node;
+        Some(format!("{node} executed it at {}.", self.time(position)))
     }
 
     /// Finds the last message that has not arrived, and counts the losses among the messages of
@@ -144,7 +156,9 @@ impl Inquiry<'_> {
 
         let mut total = 0;
         let mut by_reason: IndexMap<&String, Vec<usize>> = IndexMap::new();
-        for message in messages.iter().filter(|it| (it.from, it.to, it.kind) == (from, to, kind)) {
+        for message in
+            messages.iter().filter(|other| (other.from, other.to, other.kind) == (from, to, kind))
+        {
             total += 1;
             if let Some(loss) = &message.loss {
                 by_reason.entry(loss).or_default().push(message.position);
@@ -161,8 +175,9 @@ impl Inquiry<'_> {
                 count if count == total => format!("All {total} {nouns}"),
                 count => format!("{count} of the {total} {nouns}"),
             };
-            let loss = self.describe_losses(positions[0], to, positions.len());
-            sentences.extend(loss.map(|loss| format!("{subject} from {from} to {to} {loss}.")));
+            if let Some(loss) = self.describe_losses(positions[0], to, positions.len()) {
+                sentences.push(format!("{subject} from {from} to {to} {loss}."));
+            }
         }
         sentences
     }
@@ -266,6 +281,8 @@ impl Inquiry<'_> {
     /// Adds the line for a message. It replaces the line of the event that announced the message.
     fn follow_message(&self, journey: &mut Journey, position: usize, kind: KvKind, to: Node) {
         let node = self.records[position].at.node;
+
+        // Remove the announcing line. If it has a result, move that to the reply's line.
         let mut outcome = String::new();
         if let Some(earlier) = journey.announced.remove(&node) {
             match &self.records[earlier].event {
@@ -375,13 +392,13 @@ impl Inquiry<'_> {
         if journey.executions.contains_key(&key) {
             return;
         }
-        journey.executions.insert(key, if outcome.is_ok() { Some(position) } else { None });
+        journey.executions.insert(key, Execution { position, is_refused: !outcome.is_ok() });
         let text = format!("{node} executes entry {index}: {}", shorten(outcome));
         journey.add_detail(position, self.line(position, text));
     }
 
     /// Adds the overwrites of an entry to the journey, and says how the entry ended.
-    fn describe_fate(&self, journey: &mut Journey, key: EntryKey, entry: &Entry) -> String {
+    fn follow_entry_to_end(&self, journey: &mut Journey, key: EntryKey, entry: &Entry) -> String {
         let EntryKey { index, term, .. } = key;
         let mut overwriters = Vec::new();
         for (node, written) in &entry.writes {

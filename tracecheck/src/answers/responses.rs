@@ -23,6 +23,12 @@ enum Response {
     Decided { refusal: Option<String>, problem: Option<String> },
 }
 
+/// A response, and the position of the record that shows it.
+struct Evidence {
+    position: usize,
+    response: Response,
+}
+
 /// Voters that responded alike.
 pub(super) struct Voters {
     /// The record that shows the first voter's response.
@@ -78,9 +84,9 @@ impl Inquiry<'_> {
 
         let mut alike: IndexMap<Response, Voters> = IndexMap::new();
         for voter in voters {
-            let (position, response) = match attempt.best_exchange(*voter) {
+            let Evidence { position, response } = match attempt.best_exchange(*voter) {
                 Some(exchange) => self.response(attempt, exchange),
-                None => (attempt.start, Response::NotAsked),
+                None => Evidence { position: attempt.start, response: Response::NotAsked },
             };
             let entry = alike.entry(response.clone());
             let group = entry.or_insert(Voters { position, names: Vec::new(), response });
@@ -89,15 +95,18 @@ impl Inquiry<'_> {
         alike.into_values().collect()
     }
 
-    /// Returns the position of the record that shows how far a request got, and how far that is.
-    fn response(&self, attempt: &Attempt, exchange: &Exchange) -> (usize, Response) {
+    /// Finds out how far a request got.
+    fn response(&self, attempt: &Attempt, exchange: &Exchange) -> Evidence {
         let Some(Decision { position: decided, is_granted }) = exchange.decision else {
+            if let Some(received) = exchange.received {
+                return Evidence { position: received, response: Response::Ignored };
+            }
             let sent = exchange.sent.unwrap_or(attempt.start);
-            return match (exchange.received, self.describe_loss(sent, exchange.voter.into())) {
-                (Some(received), _) => (received, Response::Ignored),
-                (None, Some(loss)) => (sent, Response::Undelivered(loss)),
-                (None, None) => (sent, Response::Unknown),
+            let response = match self.describe_loss(sent, exchange.voter.into()) {
+                Some(loss) => Response::Undelivered(loss),
+                None => Response::Unknown,
             };
+            return Evidence { position: sent, response };
         };
         let refusal = if is_granted { None } else { Some(self.describe_refusal(attempt, decided)) };
 
@@ -122,7 +131,7 @@ impl Inquiry<'_> {
         } else {
             None
         };
-        (position, Response::Decided { refusal, problem })
+        Evidence { position, response: Response::Decided { refusal, problem } }
     }
 
     fn describe_refusal(&self, attempt: &Attempt, position: usize) -> String {

@@ -58,7 +58,9 @@ impl Inquiry<'_> {
                 sentences.push(format!("The longest time without one was {length}, from {start}."));
             }
         }
-        sentences.extend(self.missing_leader());
+        if let Some(stall) = self.missing_leader() {
+            sentences.push(stall);
+        }
         Some(Answer { title: "Leaders".to_owned(), conclusion: sentences.join(" "), lines })
     }
 
@@ -69,7 +71,9 @@ impl Inquiry<'_> {
             let key = (self.records[bar.from].t_ns, self.length(&bar), bar.label.clone());
             let server = bar.server;
             let fault = faults.entry(key).or_insert(SharedFault { bar, servers: BTreeSet::new() });
-            fault.servers.extend(server);
+            if let Some(server) = server {
+                fault.servers.insert(server);
+            }
         }
         let mut lines = Vec::new();
         for SharedFault { bar, servers } in faults.values() {
@@ -97,7 +101,9 @@ impl Inquiry<'_> {
         let mut lines = Vec::new();
         for (position, record) in self.records[..=last_listed].iter().enumerate() {
             let log = logs.entry(record.at.node).or_default();
-            lines.extend(self.overwrite_line(position, log));
+            if let Some(line) = self.overwrite_line(position, log) {
+                lines.push(line);
+            }
             self.update_log(log, &record.event);
         }
 
@@ -168,9 +174,9 @@ impl Inquiry<'_> {
         // Sort the failures before the successes, and each from slowest to fastest.
         bars.sort_by_key(|bar| (bar.kind == BarKind::Succeeded, Reverse(self.length(bar))));
         let successes = &bars[bars.partition_point(|bar| bar.kind != BarKind::Succeeded)..];
-        if let [slowest, _, ..] = successes {
+        if successes.len() > 1 {
             let median = self.format_duration(self.length(&successes[successes.len() / 2]));
-            let longest = self.format_duration(self.length(slowest));
+            let longest = self.format_duration(self.length(&successes[0]));
             conclusion += &format!(" Successes took {median} (median) and at most {longest}.");
         }
         if bars.len() > max_operations {

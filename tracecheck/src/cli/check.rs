@@ -54,10 +54,11 @@ pub enum Format {
 
 /// The result of one run.
 struct Report {
-    path: String,
+    /// The run's name in the output, which is made from the names of its files.
+    name: String,
     /// The run's files, as given on the command line.
     paths: Vec<String>,
-    /// See [`Files`].
+    /// One note for each merged file that ends early.
     notes: Vec<String>,
     /// Why the file could not be read completely.
     problem: Option<String>,
@@ -67,9 +68,9 @@ struct Report {
 
 impl Report {
     /// Creates the report for a run that cannot be judged at all.
-    fn unjudged(path: String, paths: &[String], problem: String, status: Status) -> Report {
+    fn unjudged(name: String, paths: &[String], problem: String, status: Status) -> Report {
         Report {
-            path,
+            name,
             paths: paths.to_vec(),
             notes: Vec::new(),
             problem: Some(problem),
@@ -101,7 +102,7 @@ struct LocatedRecord {
 /// What the judge found in a run that could be read, at least in part.
 struct Judgement {
     header: Header,
-    records: u64,
+    record_count: u64,
     verdicts: Verdicts,
     violations: Vec<LocatedViolation>,
     evidence: Evidence,
@@ -170,17 +171,17 @@ fn run_name(Run { paths, is_merged }: &Run) -> String {
 
 fn judge(run: &Run, rules: &'static [Rule]) -> Report {
     let paths = &run.paths;
-    let path = run_name(run);
+    let name = run_name(run);
     let (header, mut files) = match open(run) {
         Ok(opened) => opened,
-        Err((problem, status)) => return Report::unjudged(path, paths, problem, status),
+        Err((problem, status)) => return Report::unjudged(name, paths, problem, status),
     };
     files.ignore_real_clocks(&header);
 
     // Judge as many records as can be read: a violation counts even if the rest is unreadable.
     let declared = files.declared_events();
     let mut checker = Checker::new(&header, declared.as_deref(), &paths[0], run.is_merged);
-    let mut records = 0;
+    let mut record_count = 0;
     let mut problem = None;
     while let Some(next) = files.next_record() {
         match next {
@@ -190,13 +191,13 @@ fn judge(run: &Run, rules: &'static [Rule]) -> Report {
                 break;
             }
         }
-        records += 1;
+        record_count += 1;
     }
-    if records == 0 && problem.is_none() {
+    if record_count == 0 && problem.is_none() {
         let reason =
             "the file contains only a header: the run recorded no events or was killed at startup";
-        let problem = format!("{path}: {reason}");
-        return Report::unjudged(path, paths, problem, Status::Unknown);
+        let problem = format!("{name}: {reason}");
+        return Report::unjudged(name, paths, problem, Status::Unknown);
     }
 
     let Checked { verdicts, violations, records: project_records } =
@@ -212,9 +213,10 @@ fn judge(run: &Run, rules: &'static [Rule]) -> Report {
     let mut stopwatch = Stopwatch::default();
     let project_records =
         project_records.into_iter().map(|record| stopwatch.convert(record)).collect();
-    let judgement = Judgement { header, records, verdicts, violations, evidence, project_records };
+    let judgement =
+        Judgement { header, record_count, verdicts, violations, evidence, project_records };
     Report {
-        path,
+        name,
         paths: paths.to_vec(),
         notes: std::mem::take(&mut files.notes),
         problem: problem.map(|(message, _)| message),
@@ -234,10 +236,10 @@ fn find_evidence(run: &Run, verdicts: &Verdicts) -> Evidence {
 
     let Ok((_, mut files)) = open(run) else { return evidence };
     let mut stopwatch = Stopwatch::default();
-    let mut logs = Overwrites::default();
+    let mut overwrites = Overwrites::default();
     while let Some(Ok((location, record))) = files.next_record() {
         let record = stopwatch.convert(record);
-        let overwrite = logs.observe(&record);
+        let overwrite = overwrites.observe(&record);
         if stamps.contains(&record.at) {
             if let Some(overwrite) = overwrite {
                 evidence.overwrites.insert(record.at, overwrite);
@@ -257,7 +259,7 @@ fn print_summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         Some(judgement) => summary_suffix(&judgement.verdicts),
         None => String::new(),
     };
-    out.line(&format!("{}: {}{suffix}", report.path, report.status.label()))
+    out.line(&format!("{}: {}{suffix}", report.name, report.status.label()))
 }
 
 /// Names the first violation, or else the first unknown verdict, or else the coverage.
@@ -276,18 +278,18 @@ fn summary_suffix(verdicts: &Verdicts) -> String {
 /// Prints the overall verdict, each violation with its witnesses, and the verdict on each rule.
 fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     let Some(judgement) = &report.judgement else {
-        return out.line(&format!("{}: {}", report.path, report.status.label()));
+        return out.line(&format!("{}: {}", report.name, report.status.label()));
     };
     let Header { run, servers, .. } = &judgement.header;
     let label = report.status.label();
     let coverage = describe_coverage(&judgement.verdicts);
-    out.line(&format!("{}: {}{coverage}", report.path, label.to_uppercase()))?;
+    out.line(&format!("{}: {}{coverage}", report.name, label.to_uppercase()))?;
     out.line(&format!(
         "  run {}, seed {}, {} servers, {} records",
         run.name,
         run.seed,
         servers.len(),
-        judgement.records
+        judgement.record_count
     ))?;
     let is_tracing_log = judgement.header.kit == TRACING_KIT;
     if is_tracing_log {
@@ -297,9 +299,10 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     let margin = if is_tracing_log { Margin::Lines } else { Margin::Seconds };
     let mut explained = BTreeSet::new();
     for violation in judgement.verdicts.failed() {
-        // Skip a DS rule if an earlier rule failed at the same record. It often only restates that.
-        let is_new = explained.insert(violation.witnesses.last().map(|witness| witness.at));
-        if !is_new && violation.rule.id.starts_with("DS") {
+        // Skip a DS rule if an earlier rule failed at the same record, because the DS rule often
+        // only restates that violation.
+        let is_new_record = explained.insert(violation.witnesses.last().map(|witness| witness.at));
+        if !is_new_record && violation.rule.id.starts_with("DS") {
             continue;
         }
         print_violation(report, judgement, violation, margin, out)?;
@@ -328,7 +331,7 @@ fn print_violation(
             let (path, line) = report.file_and_line(location);
             out.line(&format!("\n{path}, line {line}:"))?;
         }
-        None => out.line(&format!("\n{}:", report.path))?,
+        None => out.line(&format!("\n{}:", report.name))?,
     }
 
     let Evidence { records, overwrites } = &judgement.evidence;
@@ -343,7 +346,7 @@ fn print_violation(
 
 fn as_json(report: &Report) -> serde_json::Value {
     let mut value = json!({
-        "file": report.path,
+        "file": report.name,
         "overall": report.status.label(),
         "problem": report.problem,
         "notes": report.notes,
@@ -351,7 +354,7 @@ fn as_json(report: &Report) -> serde_json::Value {
     let Some(judgement) = &report.judgement else { return value };
 
     value["run"] = json!({ "name": judgement.header.run.name, "seed": judgement.header.run.seed });
-    value["records"] = json!(judgement.records);
+    value["records"] = json!(judgement.record_count);
     let verdicts = judgement.verdicts.iter();
     value["rules"] =
         verdicts.map(|(info, verdict)| rule_json(report, judgement, info, verdict)).collect();

@@ -22,24 +22,23 @@ pub struct Checker {
     is_from_kit: bool,
     servers: Vec<Server>,
     /// The argument that selects these files in a command.
-    files: String,
-    /// The number of records so far.
-    count: u64,
+    files_argument: String,
+    record_count: u64,
     /// Whether any record is from a real process.
     is_real: bool,
     /// Whether the header distinguishes the run from others with the same name.
-    is_identified: bool,
+    has_cluster_id: bool,
     has_ended: bool,
     last_location: Location,
     last_t_ns: u64,
     /// The last record of each node.
     last_stamps: BTreeMap<Node, Stamp>,
     /// The first record of a file whose predecessor is missing.
-    late_start: Option<Stamp>,
-    /// The number of the last record of each incarnation.
-    recorded: BTreeMap<(Node, u32), u64>,
-    /// The highest number that a cause names, for each incarnation of a server.
-    cited: BTreeMap<(Node, u32), u64>,
+    first_after_gap: Option<Stamp>,
+    /// The `seq` of the last record, by node and incarnation.
+    last_seqs: BTreeMap<(Node, u32), u64>,
+    /// The highest `seq` that a cause names, by server and incarnation.
+    cited_seqs: BTreeMap<(Node, u32), u64>,
     /// `None` unless the run is a project's.
     project: Option<ProjectRecords>,
 }
@@ -77,17 +76,17 @@ impl Checker {
             is_merged,
             is_from_kit: header.is_from_kit(),
             servers: header.servers.clone(),
-            files: path.to_owned(),
-            count: 0,
+            files_argument: path.to_owned(),
+            record_count: 0,
             is_real: false,
-            is_identified: header.run.seed != 0,
+            has_cluster_id: header.run.seed != 0,
             has_ended: false,
             last_location: 0,
             last_t_ns: 0,
             last_stamps: BTreeMap::new(),
-            late_start: None,
-            recorded: BTreeMap::new(),
-            cited: BTreeMap::new(),
+            first_after_gap: None,
+            last_seqs: BTreeMap::new(),
+            cited_seqs: BTreeMap::new(),
             project: None,
         }
     }
@@ -99,7 +98,7 @@ impl Checker {
         self.has_ended |= matches!(record.event, Event::RunEnd { .. });
         self.last_location = location;
         self.last_t_ns = record.t_ns;
-        self.count += 1;
+        self.record_count += 1;
         if self.is_real || self.is_merged {
             self.note_coverage(location, &record);
         }
@@ -109,9 +108,11 @@ impl Checker {
             self.project =
                 Some(ProjectRecords { sequencer: Sequencer::new(), records: Vec::new() });
             // Each real process writes its own file, so commands must name the whole directory.
-            if is_real && let Some(directory) = Path::new(&self.files).parent() {
-                let directory = directory.to_str().filter(|directory| !directory.is_empty());
-                self.files = directory.unwrap_or(".").to_owned();
+            if is_real && let Some(directory) = Path::new(&self.files_argument).parent() {
+                self.files_argument = match directory.to_str() {
+                    None | Some("") => ".".to_owned(),
+                    Some(directory) => directory.to_owned(),
+                };
             }
         }
         if let Some(ProjectRecords { sequencer, records }) = &mut self.project {
@@ -123,9 +124,9 @@ impl Checker {
     /// Notes which parts of the run the files cover.
     fn note_coverage(&mut self, location: u64, record: &Record) {
         let at = record.at;
-        self.recorded.insert((at.node, at.inc), at.seq);
+        self.last_seqs.insert((at.node, at.inc), at.seq);
         if let Some(cause) = record.cause.filter(|cause| cause.node.server().is_some()) {
-            let highest = self.cited.entry((cause.node, cause.inc)).or_default();
+            let highest = self.cited_seqs.entry((cause.node, cause.inc)).or_default();
             *highest = cause.seq.max(*highest);
         }
 
@@ -138,7 +139,7 @@ impl Checker {
         };
         // A gap before a file means that a file is missing. One inside is damage, which T1 reports.
         if follows_gap && line == FIRST_RECORD_LINE {
-            self.late_start.get_or_insert(at);
+            self.first_after_gap.get_or_insert(at);
         }
     }
 
@@ -148,12 +149,13 @@ impl Checker {
             return None;
         }
 
-        let has_others = self.servers.len() > 1 || self.late_start.is_some();
-        if !self.is_merged && !self.has_ended && self.last_stamps.len() == 1 && has_others {
-            let hint = if self.is_identified { "or their directory" } else { "with --merge" };
+        let is_one_process = !self.is_merged && !self.has_ended && self.last_stamps.len() == 1;
+        let has_other_files = self.servers.len() > 1 || self.first_after_gap.is_some();
+        if is_one_process && has_other_files {
+            let hint = if self.has_cluster_id { "or their directory" } else { "with --merge" };
             return Some(format!("only one file of a real run; pass all, {hint}"));
         }
-        if let Some(at) = self.late_start {
+        if let Some(at) = self.first_after_gap {
             return Some(format!("the records of {} before {at} are missing", at.node));
         }
 
@@ -162,8 +164,8 @@ impl Checker {
         if !self.is_merged {
             return None;
         }
-        for (&(node, inc), &seq) in &self.cited {
-            if self.recorded.get(&(node, inc)).is_none_or(|last| *last < seq) {
+        for (&(node, inc), &seq) in &self.cited_seqs {
+            if self.last_seqs.get(&(node, inc)).is_none_or(|last| *last < seq) {
                 let cause = Stamp { node, inc, seq };
                 return Some(format!("{cause} is missing; pass all files of {node}"));
             }
@@ -171,15 +173,15 @@ impl Checker {
         None
     }
 
-    /// Returns the verdicts. `cut` means that the files could not be read to the end, and `rules`
-    /// are those of the running program.
-    pub fn finish(mut self, cut: bool, rules: &'static [Rule]) -> Checked {
+    /// Returns the verdicts. `is_cut` means that the files could not be read to the end, and
+    /// `rules` are those of the running program.
+    pub fn finish(mut self, is_cut: bool, rules: &'static [Rule]) -> Checked {
         // Add the RunEnd that real servers lack, because they do not all stop at the same time.
         // Each writes a record before performing the action it describes, so even a killed server's
         // trace contains everything that matters.
-        if self.is_real && self.is_merged && !self.has_ended && !cut {
+        if self.is_real && self.is_merged && !self.has_ended && !is_cut {
             let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
-            let event = Event::RunEnd { records: self.count, completed: false };
+            let event = Event::RunEnd { records: self.record_count, completed: false };
             let end =
                 Record { at, t_ns: self.last_t_ns, event, state: None, cause: None, clock: None };
             self.judge.push(self.last_location + 1, end);
@@ -187,7 +189,7 @@ impl Checker {
 
         // Judge the run by the kit's rules.
         let missing = self.describe_missing_files();
-        let (mut verdicts, mut violations) = self.judge.finish(cut);
+        let (mut verdicts, mut violations) = self.judge.finish(is_cut);
         if let Some(missing) = missing {
             verdicts = allow_for_missing_records(verdicts, &missing);
             violations.retain(|located| verdicts.failed().any(|kept| *kept == located.violation));
@@ -198,12 +200,15 @@ impl Checker {
             return Checked { verdicts, violations, records: Vec::new() };
         };
         sequencer.finish(|(), record| records.push(record));
-        for (rule, verdict) in recorded::judge(&records, &self.servers, rules, &self.files) {
+        for (rule, verdict) in recorded::judge(&records, &self.servers, rules, &self.files_argument)
+        {
             // Drop the test's own failure if it only repeats this violation.
             if let Verdict::Fail(violation) = &verdict {
-                verdicts.retain(|info, other| {
-                    !matches!(other, Verdict::Fail(other)
-                        if info.id == "run" && other.sentence == violation.sentence)
+                verdicts.retain(|info, other| match other {
+                    Verdict::Fail(failure) if info.id == "run" => {
+                        failure.sentence != violation.sentence
+                    }
+                    _ => true,
                 });
             }
             verdicts.push(rule, verdict);
@@ -231,16 +236,17 @@ fn is_from_project(event: &Event, is_from_kit: bool) -> bool {
 /// Turns the violations that the missing part of a real run could justify into unknown verdicts.
 /// T1 is the first verdict, so it says what is missing.
 fn allow_for_missing_records(mut verdicts: Verdicts, missing: &str) -> Verdicts {
+    // Empty the list, and add each verdict again. The rules that were not checked stay as they are.
     let original = verdicts.clone();
     verdicts.retain(|_, _| false);
     for (rule, verdict) in original.iter() {
-        let is_unknown = match verdict {
+        let may_be_due_to_gap = match verdict {
             Verdict::Fail(_) => !SELF_CONTAINED_RULES.contains(&rule.id) && rule.id != "run",
             Verdict::Unknown(_) => rule.id == "T1",
             Verdict::Pass(_) | Verdict::Vacuous => false,
         };
         let verdict =
-            if is_unknown { Verdict::Unknown(missing.to_owned()) } else { verdict.clone() };
+            if may_be_due_to_gap { Verdict::Unknown(missing.to_owned()) } else { verdict.clone() };
         verdicts.push(rule, verdict);
     }
     verdicts

@@ -44,24 +44,32 @@ impl File {
         Ok((header, File { name: input::name(path).to_owned(), number, reader, next: None }))
     }
 
-    /// Reads one record ahead. An incomplete last line ends the file and produces a note.
-    fn advance(&mut self) -> Result<Option<String>, InputError> {
+    /// Reads one record ahead. An incomplete last line ends the file, and adds a note to `notes`.
+    fn advance(&mut self, notes: &mut Vec<String>) -> Result<(), InputError> {
         match self.reader.next_record().transpose() {
-            Ok(next) => {
-                self.next = next;
-                Ok(None)
-            }
-            Err(error) if error.is_cut() => Ok(Some(format!(
+            Ok(next) => self.next = next,
+            Err(error) if error.is_cut() => notes.push(format!(
                 "{}: line {} is incomplete: its process was killed while writing it",
                 self.name, error.line
-            ))),
-            Err(error) => Err(input_error(&self.name, &error)),
+            )),
+            Err(error) => return Err(input_error(&self.name, &error)),
         }
+        Ok(())
     }
 
     fn peek(&self) -> Option<&Record> {
         self.next.as_ref().map(|(_, record)| record)
     }
+}
+
+/// How the next of several files to read from is chosen.
+#[derive(Clone, Copy, Default)]
+enum MergeOrder {
+    /// Take the record with the lowest time.
+    #[default]
+    ByTime,
+    /// Ignore the times. `current` is the node whose file was read last, or `Run` at the start.
+    ByCauses { current: Node },
 }
 
 /// One or more files of a run, read as a single sequence.
@@ -71,9 +79,7 @@ pub struct Files {
     single: Option<File>,
     /// The merged files that have records left, in order, by the node of their first record.
     queues: BTreeMap<Node, VecDeque<File>>,
-    /// If the files are merged by causes, the node whose file was read last. `None` if they are
-    /// merged by time.
-    current_node: Option<Node>,
+    order: MergeOrder,
     /// One note for each file that ends early because its process was killed.
     pub notes: Vec<String>,
 }
@@ -104,7 +110,7 @@ impl Files {
             let name = input::name(path);
             match File::open(number, path, open_input(path)?) {
                 Ok((header, mut file)) => {
-                    files.notes.extend(file.advance()?);
+                    file.advance(&mut files.notes)?;
                     headers.push((name, header));
                     opened.push(file);
                 }
@@ -140,7 +146,11 @@ impl Files {
     pub fn ignore_real_clocks(&mut self, header: &Header) {
         // A project's rules may depend on time, so its records stay in the order of their clocks.
         let is_project = !header.scripted.is_empty();
-        self.current_node = if self.is_real() && !is_project { Some(Node::Run) } else { None };
+        self.order = if self.is_real() && !is_project {
+            MergeOrder::ByCauses { current: Node::Run }
+        } else {
+            MergeOrder::ByTime
+        };
     }
 
     fn is_real(&self) -> bool {
@@ -156,8 +166,8 @@ impl Files {
         }
 
         let node = self.next_node()?;
-        if self.current_node.is_some() {
-            self.current_node = Some(node);
+        if let MergeOrder::ByCauses { current } = &mut self.order {
+            *current = node;
         }
 
         // Take the record from the node's first file, and read ahead.
@@ -165,9 +175,8 @@ impl Files {
         let file = queue.front_mut()?;
         let (line, record) = file.next.take()?;
         let location = file.number << LINE_BITS | line;
-        match file.advance() {
-            Ok(note) => self.notes.extend(note),
-            Err(input_error) => return Some(Err(input_error)),
+        if let Err(input_error) = file.advance(&mut self.notes) {
+            return Some(Err(input_error));
         }
 
         if file.next.is_none() {
@@ -181,7 +190,7 @@ impl Files {
 
     /// Returns the node whose files provide the next record.
     fn next_node(&self) -> Option<Node> {
-        if let Some(current) = self.current_node {
+        if let MergeOrder::ByCauses { current } = self.order {
             return self.next_node_by_causes(current);
         }
         let earliest = self
@@ -255,6 +264,7 @@ impl Iterator for CausalOrder<'_> {
                     }
                     sequencer.push(cause, record, release);
                 }
+                // At the end or after an error, release the records that are still held back.
                 end => {
                     sequencer.finish(release);
                     self.sequencer = None;
@@ -286,7 +296,7 @@ pub fn input_error(name: &str, error: &ReadError) -> InputError {
 fn merge_headers(headers: Vec<(&str, Header)>, is_real: bool) -> Result<Header, InputError> {
     // Start with a header that identifies its real cluster by a seed, or else with the first.
     let identified = headers.iter().find(|(_, header)| is_real && header.run.seed != 0);
-    let Some((first, mut merged)) = identified.or(headers.first()).cloned() else {
+    let Some((first_name, mut merged)) = identified.or(headers.first()).cloned() else {
         let reason = "none of the files has a complete header, so nothing can be judged";
         return Err((reason.to_owned(), Status::Unknown));
     };
@@ -303,8 +313,8 @@ fn merge_headers(headers: Vec<(&str, Header)>, is_real: bool) -> Result<Header, 
         }
         if let Some(field) = header_mismatch(&merged, &header) {
             let reason = format!(
-                "{name}: the {field} does not match {first}; only files from the same run can be \
-                 merged"
+                "{name}: the {field} does not match {first_name}; only files from the same run \
+                 can be merged"
             );
             return Err((reason, Status::Unreadable));
         }

@@ -20,13 +20,16 @@ pub(super) fn group(arguments: &[String]) -> Vec<Run> {
     let clusters: Vec<&RunId> = files.iter().filter_map(TraceFile::cluster).collect();
 
     let mut runs: Vec<Run> = Vec::new();
+    // The index in `runs` of each cluster's run.
     let mut run_of_cluster: Vec<(&RunId, usize)> = Vec::new();
     let mut first_records = BTreeSet::new();
     for file in &files {
         // Two files that begin with the same record are not parts of one run, so the second is
         // judged alone.
         let mut cluster = file.cluster_among(&clusters);
-        if let (Some(id), Some(first)) = (cluster, file.first) {
+        if let Some(id) = cluster
+            && let Some(first) = file.first
+        {
             let is_new = first_records.insert((&id.name, id.seed, first));
             if !is_new {
                 cluster = None;

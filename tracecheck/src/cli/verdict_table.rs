@@ -6,6 +6,9 @@ use crate::{NotChecked, RuleInfo, Verdict, Verdicts};
 use indexmap::IndexMap;
 use std::collections::BTreeSet;
 
+/// The minimum width of the column of rule IDs, which fits the kit's longest, such as `E10`.
+const MIN_ID_WIDTH: usize = 3;
+
 /// Returns how many rules were checked, in parentheses. Returns nothing if all of them were.
 pub(super) fn describe_coverage(verdicts: &Verdicts) -> String {
     let skipped = verdicts.not_checked().len();
@@ -21,7 +24,7 @@ pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> 
     let mut rows = Vec::new();
     let mut vacuous = Vec::new();
     let mut also_unknown = Vec::new();
-    let mut causes = BTreeSet::new();
+    let mut shown_reasons = BTreeSet::new();
     for (info, verdict) in verdicts.iter() {
         match verdict {
             // A project's rule that was never triggered probably names the wrong event.
@@ -29,7 +32,7 @@ pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> 
             Verdict::Vacuous => vacuous.push(info.id),
             // Show each reason once. The part after a semicolon only counts the rule's obligations.
             Verdict::Unknown(reason) => {
-                let is_new = causes.insert(reason.split(';').next());
+                let is_new = shown_reasons.insert(reason.split(';').next());
                 if is_new {
                     rows.push((info, verdict));
                 } else {
@@ -40,16 +43,19 @@ pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> 
         }
     }
 
-    let id_width = rows.iter().map(|(info, _)| info.id.chars().count()).fold(3, usize::max);
+    let id_width =
+        rows.iter().map(|(info, _)| info.id.chars().count()).fold(MIN_ID_WIDTH, usize::max);
     for (info, verdict) in rows {
         print_row(info, verdict, is_custom(info, is_project), id_width, out)?;
     }
 
     // Omit the lists for a project. Most of the kit's rules say nothing about it, and would bury
     // its own.
-    for (title, ids) in [("also unknown", also_unknown), ("nothing to check", vacuous)] {
-        if !ids.is_empty() && !is_project {
-            out.line(&format!("  {title}: {}", ids.join(" ")))?;
+    if !is_project {
+        for (title, ids) in [("also unknown", also_unknown), ("nothing to check", vacuous)] {
+            if !ids.is_empty() {
+                out.line(&format!("  {title}: {}", ids.join(" ")))?;
+            }
         }
     }
     print_not_checked(verdicts.not_checked(), out)
@@ -67,13 +73,13 @@ fn print_row(
     id_width: usize,
     out: &mut Output,
 ) -> anyhow::Result<()> {
-    let (number, text) = match verdict {
+    let (obligations, text) = match verdict {
         Verdict::Pass(met_count) => (met_count.to_string(), info.sentence),
         Verdict::Vacuous => ("0".to_owned(), info.explanation),
         Verdict::Fail(violation) => ("-".to_owned(), violation.sentence.as_str()),
         Verdict::Unknown(reason) => ("?".to_owned(), reason.as_str()),
     };
-    let head = format!("  {:<id_width$} {:<9}{number:>8}  ", info.id, verdict.word());
+    let head = format!("  {:<id_width$} {:<9}{obligations:>8}  ", info.id, verdict.word());
 
     if let Some((reason, command)) = text.split_once(": cargo ") {
         // A command is not wrapped, so that it can be copied.

@@ -40,6 +40,8 @@ impl Entry {
             let json_name = camel_case(name);
             fields.push(Field::new(&json_name, rust_type, fields::meaning(name, rust_type)));
         }
+
+        // The description names fields as in Rust, so respell them as in JSON.
         for (name, _) in Action::ALL.iter().flat_map(|action| action.fields()) {
             description =
                 description.replace(&format!("`{name}`"), &format!("`{}`", camel_case(name)));
@@ -58,20 +60,22 @@ fn camel_case(name: &str) -> String {
     text
 }
 
-/// Removes a generic type such as `Option<…>` from around a type. Returns whether it was there.
-fn unwrap_type(rust_type: &mut &str, wrapper: &str) -> bool {
-    let inner = rust_type.strip_prefix(wrapper).and_then(|rest| rest.strip_suffix('>'));
-    *rust_type = inner.unwrap_or(rust_type);
-    inner.is_some()
+/// Returns `T` if `rust_type` is `wrapper<T>`.
+fn inner_type<'a>(rust_type: &'a str, wrapper: &str) -> Option<&'a str> {
+    rust_type.strip_prefix(wrapper)?.strip_prefix('<')?.strip_suffix('>')
 }
 
 impl Field {
     fn new(name: &str, rust_type: &str, meaning: &'static str) -> Field {
-        let rust_type = rust_type.replace(' ', "");
-        let mut rust_type = rust_type.as_str();
-        let is_optional = unwrap_type(&mut rust_type, "Option<");
-        let is_list = unwrap_type(&mut rust_type, "Vec<");
-        unwrap_type(&mut rust_type, "Box<");
+        // Take `Option<Vec<Box<T>>>` apart. Each of the three wrappers may be missing.
+        let full_type = rust_type.replace(' ', "");
+        let optional_type = inner_type(&full_type, "Option");
+        let value_type = optional_type.unwrap_or(&full_type);
+        let element_type = inner_type(value_type, "Vec");
+        let item_type = element_type.unwrap_or(value_type);
+        let rust_type = inner_type(item_type, "Box").unwrap_or(item_type);
+        let is_optional = optional_type.is_some();
+        let is_list = element_type.is_some();
 
         let base_type = TYPES.iter().find(|known| known.rust_names.contains(&rust_type));
         let base_type = base_type.unwrap_or_else(|| panic!("{rust_type} is missing in TYPES"));

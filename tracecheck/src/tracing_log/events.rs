@@ -63,8 +63,10 @@ pub(super) fn convert(entries: &[Entry], nodes: &Nodes) -> Vec<Event> {
     for (entry, peer) in entries.iter().zip(peers) {
         let action = design_action(&entry.tag);
         let event = action.and_then(|action| Body { entry, nodes, peer }.event(action));
-        if event.is_none() {
-            incomplete.extend(action);
+        if let Some(action) = action
+            && event.is_none()
+        {
+            incomplete.insert(action);
         }
         converted.push(event);
     }
@@ -112,7 +114,7 @@ fn forwarding_peers(entries: &[Entry], nodes: &Nodes) -> Vec<Option<Server>> {
             continue;
         }
 
-        // Collect the forwards of each operation.
+        // Collect the indexes of each operation's forwards.
         let earlier = forwards.entry((entry.text("ClientId"), entry.text("OpId"))).or_default();
         if matches!(action, Some(PutFwd | GetFwd)) {
             earlier.push(index);
@@ -167,10 +169,10 @@ impl Body<'_> {
     }
 
     /// Converts the events of starts and elections.
-    fn server_event(&self, action: Action, own: Server) -> Option<Event> {
+    fn server_event(&self, action: Action, own_server: Server) -> Option<Event> {
         let server_id = match self.entry.text("ServerId") {
             Some(id) => self.nodes.server(&id)?,
-            None => own,
+            None => own_server,
         };
         let term = self.number(&["Term"]);
         let candidate = self.server(&["CandidateServerId", "CandidateId"]);

@@ -27,8 +27,8 @@ impl Tracer {
             self.start_id = entry.text("ServerId");
         }
         let is_about_itself = matches!(action.trace(), Trace::Strace | Trace::Etrace);
-        if is_about_itself {
-            self.server_ids.extend(entry.text("ServerId"));
+        if is_about_itself && let Some(id) = entry.text("ServerId") {
+            self.server_ids.insert(id);
         }
         self.has_server_events |=
             is_about_itself || action.trace() == Trace::Ltrace || REQUESTS.contains(&action);

@@ -92,11 +92,12 @@ struct Builder<'a> {
 impl<'a> Builder<'a> {
     /// Adds the record for an entry, with the cause that its clock implies.
     fn add(&mut self, entry: &'a Entry, node: Node, event: Event) {
-        // Forget the tracer's earlier entries if its clock has started again.
+        // Forget the tracer's earlier entries if its counter has gone back, as after a restart:
+        // `causes` needs them sorted by counter. An equal counter leaves them sorted.
         let moment = &entry.moment;
-        let own = self.tracers.entry(&moment.tracer).or_default();
-        if own.last().is_some_and(|last| last.moment.own_counter() > moment.own_counter()) {
-            own.clear();
+        let own_entries = self.tracers.entry(&moment.tracer).or_default();
+        if own_entries.last().is_some_and(|last| last.moment.own_counter() > moment.own_counter()) {
+            own_entries.clear();
         }
 
         // Prefer a token, which identifies its sender even if the sender's clock has started again.
@@ -141,8 +142,10 @@ impl<'a> Builder<'a> {
             let covered = entries.partition_point(|other| other.moment.own_counter() <= *count);
             let Some(&latest) = entries[..covered].last() else { continue };
 
+            // Keep `latest` unless it is implied, and drop the causes that it implies.
             let mut known = previous.into_iter().chain(&causes);
-            if !known.any(|other| latest.moment.happened_before(other.moment)) {
+            let is_implied = known.any(|other| latest.moment.happened_before(other.moment));
+            if !is_implied {
                 causes.retain(|other| !other.moment.happened_before(latest.moment));
                 causes.push(latest);
             }

@@ -50,6 +50,7 @@ pub(super) struct AnswerData {
     comparison: Vec<ShownAnswer>,
 }
 
+/// The index of each event on the page.
 type Indexes = FxHashMap<Stamp, usize>;
 
 impl AnswerData {
@@ -77,14 +78,16 @@ impl AnswerData {
         let bars = [inquiry.leadership_bars(), inquiry.fault_bars(), inquiry.operation_bars()];
         for Bar { kind, row, from, to, label, server, term, op, .. } in bars.into_iter().flatten() {
             let subject = op.map(|op| op.to_string()).or(server.map(|server| server.to_string()));
-            let (row, label) = (data.texts.intern(row), data.texts.intern(label));
+            let row = data.texts.intern(row);
+            let label = data.texts.intern(label);
             data.bars.push(ShownBar(kind, row, from, to, label, term, subject));
         }
 
         if let Some(Comparison { answer, continuations }) = comparison {
             data.comparison = vec![data.convert(answer, &indexes)];
             if let Some([earlier, own]) = continuations {
-                // The other run uses the same stamps for different events.
+                // Do not link the earlier run's lines to this page's events, because that run uses
+                // the same stamps for different events.
                 let shown =
                     [data.convert(earlier, &Indexes::default()), data.convert(own, &indexes)];
                 data.comparison.extend(shown);

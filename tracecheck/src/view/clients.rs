@@ -21,8 +21,7 @@ pub(super) struct Clients {
     /// The operations in history order.
     operations: Vec<OperationRecords>,
     indexes: FxHashMap<Op, usize>,
-    /// The number of records seen so far.
-    records: u64,
+    record_count: u64,
     /// Whether any record contradicts the others, for example a return without an invocation. If
     /// so, no order is shown.
     is_inconsistent: bool,
@@ -90,16 +89,16 @@ pub(super) struct MentionedOperations {
 
 impl MentionedOperations {
     /// Returns the one-based number of a set of operations, or 0 if it is empty.
-    pub(super) fn operation_set(&mut self, ops: Vec<Op>) -> u32 {
+    pub(super) fn intern_set(&mut self, ops: Vec<Op>) -> u32 {
         if ops.is_empty() {
             return 0;
         }
-        let set = ops.into_iter().map(|op| self.operation_number(op)).collect();
+        let set = ops.into_iter().map(|op| self.intern(op)).collect();
         let (index, _) = self.sets.insert_full(set);
         u32::try_from(index + 1).unwrap_or(0)
     }
 
-    fn operation_number(&mut self, op: Op) -> u32 {
+    fn intern(&mut self, op: Op) -> u32 {
         let (index, _) = self.operations.insert_full(op);
         u32::try_from(index).unwrap_or(u32::MAX)
     }
@@ -107,21 +106,24 @@ impl MentionedOperations {
 
 impl Clients {
     pub(super) fn add(&mut self, event: &Event) {
-        self.records += 1;
+        self.record_count += 1;
+        if self.is_inconsistent {
+            return;
+        }
         match event {
-            Event::Invoke { op, .. } if !self.is_inconsistent => {
+            Event::Invoke { op, .. } => {
                 self.indexes.insert(*op, self.operations.len());
                 self.operations.push(OperationRecords {
                     op: *op,
-                    invoked: self.records,
+                    invoked: self.record_count,
                     returned: None,
                 });
-                self.is_inconsistent = self.history.observe(event, self.records).is_err();
+                self.is_inconsistent = self.history.observe(event, self.record_count).is_err();
             }
-            Event::Return { op, .. } if !self.is_inconsistent => {
-                self.is_inconsistent = self.history.observe(event, self.records).is_err();
+            Event::Return { op, .. } => {
+                self.is_inconsistent = self.history.observe(event, self.record_count).is_err();
                 if let Some(index) = self.indexes.get(op) {
-                    self.operations[*index].returned = Some(self.records);
+                    self.operations[*index].returned = Some(self.record_count);
                 }
             }
             _ => {}
@@ -164,7 +166,7 @@ impl Clients {
         let mut operations = Vec::new();
         for &op in &mentioned.operations {
             let shown = self.show(op, &positions, window);
-            operations.push(shown.unwrap_or_else(|| ShownOperation::placeholder_operation(op)));
+            operations.push(shown.unwrap_or_else(|| ShownOperation::placeholder(op)));
         }
         ClientData { operations, sets: mentioned.sets.into_iter().collect(), contradiction, note }
     }
@@ -202,7 +204,7 @@ impl Clients {
             from: index_on_page(records.invoked),
             to: records.returned.and_then(index_on_page),
             order: positions.get(&number).copied(),
-            ..ShownOperation::placeholder_operation(op)
+            ..ShownOperation::placeholder(op)
         })
     }
 
@@ -215,7 +217,7 @@ impl Clients {
             .numbers
             .iter()
             .filter_map(|number| self.operations.get(*number))
-            .map(|records| mentioned.operation_number(records.op))
+            .map(|records| mentioned.intern(records.op))
             .collect();
         let ops_at = |indexes: &[usize]| {
             indexes.iter().filter_map(|index| ops.get(*index)).copied().collect()
@@ -235,7 +237,7 @@ impl Clients {
 
 impl ShownOperation {
     /// Creates an operation whose invocation is not in the trace.
-    fn placeholder_operation(op: Op) -> ShownOperation {
+    fn placeholder(op: Op) -> ShownOperation {
         ShownOperation {
             name: op.to_string(),
             client: op.client_id,

@@ -122,6 +122,7 @@ pub(super) struct Columns {
     about: Vec<u32>,
     /// 1 if it belongs to a heartbeat.
     heartbeat: Vec<u8>,
+    /// Pairs of a node's number and a lane. A record that spans all lanes has none.
     places: Interner<(usize, Option<usize>)>,
     phrases: Interner<String>,
     bodies: Interner<String>,
@@ -140,7 +141,7 @@ impl Columns {
     ) -> Columns {
         let mut columns = Columns::default();
         let mut last_stamps = BTreeMap::new();
-        let mut now = 0;
+        let mut previous_ns = 0;
         for (index, (record, cause)) in records.iter().zip(&inquiry.causes).enumerate() {
             // Where and when it happened.
             let Stamp { node, inc, seq } = record.at;
@@ -149,20 +150,20 @@ impl Columns {
                 Placement::Row => None,
             };
             columns.place.push(columns.places.intern((nodes.number(node), lane)));
-            columns.time.push(record.t_ns.cast_signed().wrapping_sub(now));
-            now = record.t_ns.cast_signed();
+            columns.time.push(record.t_ns.cast_signed().wrapping_sub(previous_ns));
+            previous_ns = record.t_ns.cast_signed();
 
             // What happened, and the resulting state.
             columns.action.push(record.event.action() as u8);
             columns.phrase.push(columns.phrases.intern(inquiry.phrase(index)));
             columns.body.push(columns.bodies.intern(format_body(record, inquiry)));
-            let belief = record.state.map_or(0, |state| columns.belief(state));
+            let belief = columns.intern_belief(record.state);
             columns.belief.push(belief);
 
             // What it refers to.
             let distance = cause.map_or(0, |cause| index - cause);
             columns.cause.push(u32::try_from(distance).unwrap_or(0));
-            columns.about.push(mentioned.operation_set(inquiry.subjects.ops(&record.event)));
+            columns.about.push(mentioned.intern_set(inquiry.subjects.ops(&record.event)));
 
             // Store the stamp only if it does not follow from the node's previous one.
             let previous = last_stamps.insert(node, record.at);
@@ -174,9 +175,12 @@ impl Columns {
         columns
     }
 
-    /// Returns the number that identifies a state in the `belief` column.
-    pub(super) fn belief(&mut self, state: State) -> u32 {
-        self.beliefs.intern(state.into()) + 1
+    /// Adds a state to `beliefs`, and returns its number in the `belief` column.
+    pub(super) fn intern_belief(&mut self, state: Option<State>) -> u32 {
+        match state {
+            Some(state) => self.beliefs.intern(state.into()) + 1,
+            None => 0,
+        }
     }
 }
 

@@ -38,6 +38,7 @@ pub(super) struct Data {
     cut: Option<String>,
     /// The time of the first event in nanoseconds, or its line number.
     start: u64,
+    /// Whether times are line numbers.
     lines: bool,
     verdict: Summary,
     /// The name and the family of each event.
@@ -100,7 +101,7 @@ impl Data {
         let mut before = Vec::new();
         let mut logs = Vec::new();
         for node in &nodes.lanes {
-            before.push(prelude.states.get(node).map_or(0, |state| columns.belief(*state)));
+            before.push(columns.intern_belief(prelude.states.get(node).copied()));
             logs.push(node.server().and_then(|server| changes.remove(&server)).unwrap_or_default());
         }
 

@@ -89,10 +89,13 @@ impl Logs {
         }
 
         // Look the runs up first, so that they are cloned only if they are new.
-        let runs = self.runs.get_index_of(&log.terms.runs).unwrap_or(self.runs.len());
-        if runs == self.runs.len() {
-            self.runs.insert(log.terms.runs.clone());
-        }
+        let runs = match self.runs.get_index_of(&log.terms.runs) {
+            Some(number) => number,
+            None => {
+                self.runs.insert(log.terms.runs.clone());
+                self.runs.len() - 1
+            }
+        };
 
         // All records before the page have index 0, and only their final result is needed.
         let Log { snapshot, applied, durable, .. } = *log;

@@ -64,17 +64,22 @@ impl Parts<'_> {
         let Parts { markup, style, script, .. } = *self;
         let mut page =
             String::with_capacity(markup.len() + style.len() + script.len() + data.len() + 1_000);
-        // Each placeholder is replaced once and the replacement is not searched again, because a
-        // trace may contain the name of a placeholder.
-        for (number, part) in markup.split('@').enumerate() {
-            match (number % 2, part) {
-                (0, markup) => page += markup,
-                (_, "POLICY") => page += &self.policy(),
-                (_, "TITLE") => page += &escape_html(title),
-                (_, "STYLE") => page += style,
-                (_, "DATA") => page += &escape_json(data),
-                (_, "SCRIPT") => page += script,
-                (_, other) => unreachable!("unknown placeholder in the markup: {other}"),
+
+        // Splitting at `@` yields markup and placeholders in turn. Replace them in one pass,
+        // because a trace may contain the name of a placeholder.
+        for (index, part) in markup.split('@').enumerate() {
+            let is_placeholder = index % 2 == 1;
+            if !is_placeholder {
+                page += part;
+                continue;
+            }
+            match part {
+                "POLICY" => page += &self.policy(),
+                "TITLE" => page += &escape_html(title),
+                "STYLE" => page += style,
+                "DATA" => page += &escape_json(data),
+                "SCRIPT" => page += script,
+                other => unreachable!("unknown placeholder in the markup: {other}"),
             }
         }
         page

@@ -10,8 +10,7 @@ use tracecheck_schema::{GroupId, Record, Shard, ShardStatus};
 #[derive(Default)]
 pub(super) struct ShardChanges {
     shards: Shards,
-    /// The number of records so far.
-    records: u64,
+    record_count: u64,
     changes: Vec<StatusChange>,
 }
 
@@ -47,14 +46,14 @@ impl ShardChanges {
             let (before, after) = transition.statuses();
             if before != after {
                 self.changes.push(StatusChange {
-                    record: self.records,
+                    record: self.record_count,
                     group: transition.group,
                     shard: transition.shard,
                     status: transition.after.status,
                 });
             }
         }
-        self.records += 1;
+        self.record_count += 1;
     }
 
     pub(super) fn data(&self, nodes: &Nodes, window: Window, focus: Option<Shard>) -> ShardData {

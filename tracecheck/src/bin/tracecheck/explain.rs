@@ -69,9 +69,9 @@ pub(crate) fn run(name: &str, out: &mut Output) -> anyhow::Result<Status> {
     }
 
     // Find the event with the most similar name, ignoring case and separators.
-    let letters = name.replace(['_', '-'], "").to_ascii_lowercase();
+    let normalized = name.replace(['_', '-'], "").to_ascii_lowercase();
     let distance = |action: &&Action| {
-        strsim::damerau_levenshtein(&letters, &action.name().to_ascii_lowercase())
+        strsim::damerau_levenshtein(&normalized, &action.name().to_ascii_lowercase())
     };
     let nearest = Action::ALL.iter().min_by_key(distance).expect("there are events");
 
@@ -106,9 +106,10 @@ fn explain_event(action: Action, out: &mut Output) -> anyhow::Result<Status> {
         out.paragraph(&format!("  {:<width$}  ", field.name), &text)?;
     }
 
-    let types =
-        entry.fields.iter().map(|field| (field.base_type.name, field.base_type.description));
-    let types: BTreeMap<&str, &str> = types.collect();
+    let mut types = BTreeMap::new();
+    for field in &entry.fields {
+        types.insert(field.base_type.name, field.base_type.description);
+    }
     if !types.is_empty() {
         out.line("\nTypes:")?;
     }
@@ -166,7 +167,8 @@ fn format_example(text: &str, violation: &Violation, out: &Output) -> anyhow::Re
     let (header, mut reader) = Reader::open(text.as_bytes())?;
     let mut records: Vec<Record> = Vec::new();
     while let Some(next) = reader.next_record() {
-        records.push(next?.1);
+        let (_line, record) = next?;
+        records.push(record);
     }
 
     let notes: BTreeMap<Stamp, String> =

@@ -126,6 +126,8 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     if needs_explanation && loaded.history.len() > LONG_HISTORY_OPERATIONS {
         print_early_verdict(&loaded, budget, name);
     }
+
+    // A budget of 0 skips the search for a counterexample.
     let explaining = if needs_explanation { budget.explaining } else { 0 };
     let verdict = check(&loaded.history, Budget { explaining, ..budget });
 
@@ -152,8 +154,12 @@ fn conclude(report: &mut Report<'_>, verdict: Verdict, loaded: &mut Loaded, args
         (Verdict::Violation(explanation), _) => {
             let summary = explanation.sentence.clone();
             if !args.quiet {
-                report.notes.extend(client_names_note(&explanation, loaded));
-                report.notes.extend(value_origin_note(&explanation, loaded, args));
+                if let Some(note) = client_names_note(&explanation, loaded) {
+                    report.notes.push(note);
+                }
+                if let Some(note) = suggest_value_origin(&explanation, loaded, args) {
+                    report.notes.push(note);
+                }
             }
             report.explanation = Some(explanation);
             (Status::Fail, summary)
@@ -233,16 +239,18 @@ fn print_early_verdict(loaded: &Loaded, budget: Budget, name: &str) {
 fn client_names_note(explanation: &Explanation, loaded: &Loaded) -> Option<String> {
     let clients: BTreeSet<u64> =
         explanation.operations.iter().map(|operation| operation.client).collect();
-    let names = clients
-        .iter()
-        .filter_map(|client| Some(format!("c{client} is {:?}", loaded.names.get(client)?)));
-    let names: Vec<String> = names.collect();
+    let mut names = Vec::new();
+    for client in clients {
+        if let Some(name) = loaded.names.get(&client) {
+            names.push(format!("c{client} is {name:?}"));
+        }
+    }
     if names.is_empty() { None } else { Some(format!("{}.", names.join(", "))) }
 }
 
 /// Suggests where an unexpected value came from: a failed operation, or an initial value that would
-/// make the history linearizable.
-fn value_origin_note(
+/// make the history linearizable. Trying initial values changes the history's own.
+fn suggest_value_origin(
     explanation: &Explanation,
     loaded: &mut Loaded,
     args: &Args,
@@ -309,12 +317,17 @@ fn depends_on_line(explanation: &Explanation, line: Option<u64>) -> bool {
 /// `causality`.
 fn holds_in_causal_order(explanation: &Explanation, causality: Option<&Causality>) -> bool {
     let Some(causality) = causality else { return true };
-    let is_consistent = |first: &Operation, second: &Operation| {
-        first.returned.is_none_or(|returned| returned > second.invoked)
-            || causality.happened_before(first.returned_at, second.invoked_at)
-    };
-    let operations = &explanation.operations;
-    operations.iter().all(|first| operations.iter().all(|second| is_consistent(first, second)))
+    for first in &explanation.operations {
+        for second in &explanation.operations {
+            let precedes_in_file =
+                first.returned.is_some_and(|returned| returned <= second.invoked);
+            if precedes_in_file && !causality.happened_before(first.returned_at, second.invoked_at)
+            {
+                return false;
+            }
+        }
+    }
+    true
 }
 
 fn print_report(report: &Report<'_>, quiet: bool, out: &mut Output) -> anyhow::Result<()> {
@@ -384,6 +397,7 @@ fn violation_json(explanation: &Explanation) -> serde_json::Value {
 }
 
 fn operation_json(operation: &Operation) -> serde_json::Value {
+    // Lines count from 1, so 0 means that no line has the operation's return.
     let returned_line = if operation.returned_at == 0 { None } else { Some(operation.returned_at) };
     json!({
         "client": operation.client,

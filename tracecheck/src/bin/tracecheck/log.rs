@@ -55,14 +55,22 @@ pub(crate) fn parse_time(text: &str) -> anyhow::Result<u64> {
     }
 }
 
+/// The contents of an AppendConfirm.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Confirmation {
+    to: Server,
+    term: Term,
+    match_index: Index,
+}
+
 /// Selects the records to show.
 struct Filter<'a> {
     args: &'a Args,
     nodes: BTreeSet<Node>,
     /// Each server's last acknowledgement, which a heartbeat reply repeats.
-    confirmed: BTreeMap<Node, (Server, Term, Index)>,
+    confirmed: BTreeMap<Node, Confirmation>,
     /// The number of heartbeat records that were left out.
-    hidden: u64,
+    hidden_heartbeats: u64,
     /// Empty unless operations are selected.
     subjects: Subjects,
 }
@@ -79,7 +87,7 @@ impl<'a> Filter<'a> {
             args,
             nodes: args.node.iter().copied().collect(),
             confirmed: BTreeMap::new(),
-            hidden: 0,
+            hidden_heartbeats: 0,
             subjects: Subjects::default(),
         }
     }
@@ -96,7 +104,7 @@ impl<'a> Filter<'a> {
             return false;
         }
         if !self.args.all && self.is_heartbeat(record) {
-            self.hidden += 1;
+            self.hidden_heartbeats += 1;
             return false;
         }
         true
@@ -161,8 +169,8 @@ impl<'a> Filter<'a> {
             Event::AppendEntry { entries, prev_index, .. } => {
                 entries.is_empty() && *prev_index == 0
             }
-            Event::AppendConfirm { to, term, match_index } => {
-                let confirmation = (*to, *term, *match_index);
+            &Event::AppendConfirm { to, term, match_index } => {
+                let confirmation = Confirmation { to, term, match_index };
                 let previous = self.confirmed.insert(record.at.node, confirmation);
                 previous == Some(confirmation)
             }
@@ -194,7 +202,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let outages = outages.finish();
 
     // The second pass prints the rows.
-    let mut logs = Overwrites::default();
+    let mut overwrites = Overwrites::default();
     let mut is_empty = true;
     let mut text = String::new();
     table.head(&mut text);
@@ -203,10 +211,11 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     for next in files.in_causal_order() {
         match next {
             Ok(record) => {
-                let outage = outages.get(&record.at).map(Outage::record);
-                for record in std::iter::once(record).chain(outage) {
+                // If the server went down after this record, add a Crash.
+                let crash = outages.get(&record.at).map(Outage::record);
+                for record in std::iter::once(record).chain(crash) {
                     let record = stopwatch.convert(record);
-                    let overwrite = logs.observe(&record);
+                    let overwrite = overwrites.observe(&record);
                     if filter.should_show(&record, &stopwatch) {
                         is_empty = false;
                         table.row_with(&record, overwrite, &mut text);
@@ -232,10 +241,10 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     if is_empty && (args.selects_operations() || !args.term.is_empty()) {
         out.line("(no event matches; `tracecheck summary` lists the terms and operations)")?;
     }
-    if filter.hidden > 0 {
+    if filter.hidden_heartbeats > 0 {
         out.line(&format!(
             "({} heartbeat records are hidden; use --all to show them)",
-            filter.hidden
+            filter.hidden_heartbeats
         ))?;
     }
     Ok(status)

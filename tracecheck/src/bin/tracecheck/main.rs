@@ -98,6 +98,8 @@ enum Command {
 
 fn main() -> ExitCode {
     let mut cli = Cli::parse_from(std::env::args_os().flat_map(input::expand));
+
+    // These commands read their files as one run, so replace a directory by the traces in it.
     if let Command::View(view::Args { files, .. })
     | Command::Export(view::ExportArgs { files, .. })
     | Command::Log(log::Args { files, .. })
@@ -105,6 +107,7 @@ fn main() -> ExitCode {
     {
         *files = files.iter().flat_map(|path| input::traces_in(path)).collect();
     }
+
     let mut out = Output::new(cli.color);
     let result = match &cli.command {
         Command::Check(args) => check::run(args, &[], &mut out),

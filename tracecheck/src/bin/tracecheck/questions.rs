@@ -65,11 +65,13 @@ pub(crate) struct DiffArgs {
 }
 
 pub(crate) fn parse_op(text: &str) -> anyhow::Result<Op> {
-    let parts = text.split_once('/').map(|(client, number)| (client.parse(), number.parse()));
-    match parts {
-        Some((Ok(Node::Client(client_id)), Ok(op_id))) => Ok(Op { client_id, op_id }),
-        _ => bail!("expected a client and the number of its operation, for example c2/7"),
+    if let Some((client, number)) = text.split_once('/')
+        && let Ok(Node::Client(client_id)) = client.parse()
+        && let Ok(op_id) = number.parse()
+    {
+        return Ok(Op { client_id, op_id });
     }
+    bail!("expected a client and the number of its operation, for example c2/7")
 }
 
 /// A whole run, in memory.
@@ -85,11 +87,12 @@ impl Run {
     pub(crate) fn load(paths: &[String]) -> Result<Run, InputError> {
         let paths: Vec<String> = paths.iter().flat_map(|path| traces_in(path)).collect();
         let trace = Trace::new(&paths)?;
-        let (header, records, cut) = match trace.header() {
+        let (header, records, truncation) = match trace.header() {
             Ok(header) => {
                 let mut stopwatch = Stopwatch::default();
                 let mut records = Vec::new();
-                let cut = trace.for_each_with_outages(|it| records.push(stopwatch.convert(it)))?;
+                let truncation = trace
+                    .for_each_with_outages(|record| records.push(stopwatch.convert(record)))?;
                 records.retain(|record| !is_rule_declaration(record));
                 // An inquiry expects line numbers for a DistributedClocks log, which has no times.
                 if header.kit == TRACING_KIT {
@@ -97,11 +100,11 @@ impl Run {
                         record.t_ns /= NS_PER_LINE;
                     }
                 }
-                (header, records, cut)
+                (header, records, truncation)
             }
             // The file is not a trace, but it may be another tool's history.
             Err(error) => {
-                let loaded = trace.history().unwrap_or(Err(error))?;
+                let Some(loaded) = trace.history()? else { return Err(error) };
                 let (header, records) = history::records(trace.name(), &loaded.history);
                 (header, records, loaded.cut)
             }
@@ -111,10 +114,10 @@ impl Run {
         for note in trace.notes.borrow().iter() {
             print_error(note);
         }
-        if let Some(cut) = &cut {
-            print_error(&format!("{name}: {cut}"));
+        if let Some(truncation) = &truncation {
+            print_error(&format!("{name}: {truncation}"));
         }
-        let status = if cut.is_some() { Status::Unknown } else { Status::Pass };
+        let status = if truncation.is_some() { Status::Unknown } else { Status::Pass };
         Ok(Run { name, header, records, status })
     }
 
@@ -132,7 +135,7 @@ impl Run {
 }
 
 /// Loads a run, and prints the answers that `ask` finds in it.
-fn answer(
+fn print_answers_about(
     input: &Input,
     out: &mut Output,
     ask: impl FnOnce(&Inquiry<'_>) -> anyhow::Result<Vec<Answer>>,
@@ -159,11 +162,11 @@ fn print(answers: &[Answer], out: &mut Output) -> anyhow::Result<()> {
 
 pub(crate) fn summary(args: &SummaryArgs, out: &mut Output) -> anyhow::Result<Status> {
     let max_operations = if args.all { usize::MAX } else { LISTED_OPERATIONS };
-    answer(&args.input, out, |inquiry| Ok(inquiry.summary(max_operations)))
+    print_answers_about(&args.input, out, |inquiry| Ok(inquiry.summary(max_operations)))
 }
 
 pub(crate) fn elections(args: &ElectionsArgs, out: &mut Output) -> anyhow::Result<Status> {
-    answer(&args.input, out, |inquiry| {
+    print_answers_about(&args.input, out, |inquiry| {
         let known = inquiry.raft_servers();
         if known.is_empty() {
             bail!("no server in this trace runs Raft; use `tracecheck log` to see its events");
@@ -178,7 +181,7 @@ pub(crate) fn elections(args: &ElectionsArgs, out: &mut Output) -> anyhow::Resul
 }
 
 pub(crate) fn operation(args: &OperationArgs, out: &mut Output) -> anyhow::Result<Status> {
-    answer(&args.input, out, |inquiry| match inquiry.operation(args.op) {
+    print_answers_about(&args.input, out, |inquiry| match inquiry.operation(args.op) {
         Some(answer) => Ok(vec![answer]),
         None => bail!("no operation {}; run `tracecheck summary --all` to list them", args.op),
     })
@@ -200,7 +203,9 @@ pub(crate) fn diff(args: &DiffArgs, out: &mut Output) -> anyhow::Result<Status> 
     let Comparison { answer, continuations, .. } = after.compare(&before, args.limit);
     let status = if continuations.is_some() { Status::Fail } else { Status::Pass };
     let mut answers = vec![answer];
-    answers.extend(continuations.into_iter().flatten());
+    if let Some(continuations) = continuations {
+        answers.extend(continuations);
+    }
     print(&answers, out)?;
     Ok(status.worst(before.status).worst(after.status))
 }

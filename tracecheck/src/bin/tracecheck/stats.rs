@@ -41,20 +41,23 @@ const FAMILIES: [Trace; 7] = [
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
-    for paths in args.files.chunks(if args.merge { args.files.len() } else { 1 }) {
+    let files_per_run = if args.merge { args.files.len() } else { 1 };
+    for paths in args.files.chunks(files_per_run) {
         let name = &input::name_of_run(paths);
         let (stats, input_error) = collect_stats(paths);
-        let (problem, file_status) = input_error.unzip();
-        status = status.worst(file_status.unwrap_or(Status::Pass));
-        if args.format == Format::Human
-            && let Some(problem) = &problem
-        {
-            print_error(problem);
+        let mut problem = None;
+        if let Some((message, error_status)) = input_error {
+            status = status.worst(error_status);
+            if args.format == Format::Human {
+                print_error(&message);
+            }
+            problem = Some(message);
         }
+
         match (args.format, stats) {
             (Format::Json, stats) => {
-                let numbers = stats.as_ref().map(as_json);
-                let value = json!({ "file": name, "problem": problem, "stats": numbers });
+                let stats = stats.as_ref().map(as_json);
+                let value = json!({ "file": name, "problem": problem, "stats": stats });
                 out.line(&value.to_string())?;
             }
             (Format::Human, Some(stats)) => print_table(name, &stats, out)?,
@@ -85,6 +88,8 @@ fn collect_stats(paths: &[String]) -> (Option<Stats>, Option<InputError>) {
             Err(error) => input_error = Some(error),
         }
     }
+
+    // Add the outages, with their times converted like those of the records.
     for mut outage in outages.finish().into_values() {
         outage.t_ns = stopwatch.convert(outage.record()).t_ns;
         stats.add_outage(&outage);
@@ -166,8 +171,10 @@ fn print_counts(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
         stats.nodes.iter().map(|(node, count)| format!("{node} {count}")).collect();
     out.line("")?;
     out.paragraph("  by node    ", &by_node.join(", "))?;
+
     let by_family = FAMILIES.map(|family| format!("{} {}", family.name(), stats.count_in(family)));
     out.paragraph("  by family  ", &by_family.join(", "))?;
+
     let mut actions: Vec<_> = stats.actions.iter().collect();
     actions.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
     let by_action: Vec<String> =

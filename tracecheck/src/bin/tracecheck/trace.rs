@@ -18,7 +18,7 @@ use tracecheck::sequence::Sequencer;
 pub(crate) struct Trace<'a> {
     path: &'a str,
     other_paths: &'a [String],
-    /// See [`Files`]. Empty until the files have been read.
+    /// One note for each merged file that ends early. Empty until the files have been read.
     pub(crate) notes: RefCell<Vec<String>>,
     /// The contents of standard input, which can be read only once.
     stdin_bytes: Option<Vec<u8>>,
@@ -36,11 +36,11 @@ impl<'a> Trace<'a> {
         let (path, other_paths) = paths.split_first().expect("the command line requires a file");
         let mut trace = Trace { path, other_paths, notes: RefCell::default(), stdin_bytes: None };
         if path == "-" && other_paths.is_empty() {
-            let buffer = trace.stdin_bytes.insert(Vec::new());
-            let read = std::io::stdin().read_to_end(buffer);
-            read.map_err(|error| {
-                (format!("cannot read standard input: {error}"), Status::Unreadable)
-            })?;
+            let mut bytes = Vec::new();
+            if let Err(error) = std::io::stdin().read_to_end(&mut bytes) {
+                return Err((format!("cannot read standard input: {error}"), Status::Unreadable));
+            }
+            trace.stdin_bytes = Some(bytes);
         } else if paths.iter().any(|path| path == "-") {
             let reason = "cannot merge standard input with other traces; save it to a file first";
             return Err((reason.to_owned(), Status::Unreadable));
@@ -52,26 +52,27 @@ impl<'a> Trace<'a> {
         input::name(self.path)
     }
 
-    /// Opens all files as one run. Returns `None` if there is only one file.
-    fn merged(&self) -> Option<Result<(Header, Files), InputError>> {
-        if self.other_paths.is_empty() {
-            return None;
-        }
+    /// Whether the run consists of several files.
+    fn is_merged(&self) -> bool {
+        !self.other_paths.is_empty()
+    }
+
+    /// Opens all files as one run.
+    fn open_merged(&self) -> Result<(Header, Files), InputError> {
         let mut paths = vec![self.path.to_owned()];
         paths.extend_from_slice(self.other_paths);
-        Some(Files::merged(&paths))
+        Files::merged(&paths)
     }
 
     /// Creates the judge for these files.
     pub(crate) fn judge(&self, header: &Header) -> Checker {
-        let is_merged = !self.other_paths.is_empty();
-        Checker::new(header, self.declared_events().as_deref(), self.path, is_merged)
+        Checker::new(header, self.declared_events().as_deref(), self.path, self.is_merged())
     }
 
     /// Returns the events that the headers list. Ignores errors, which reading the records reports.
     fn declared_events(&self) -> Option<Vec<Action>> {
-        if let Some(merged) = self.merged() {
-            let (_, files) = merged.ok()?;
+        if self.is_merged() {
+            let (_, files) = self.open_merged().ok()?;
             return files.declared_events();
         }
         let (_, reader) = self.open().ok()?;
@@ -92,22 +93,24 @@ impl<'a> Trace<'a> {
     }
 
     /// Loads the history if the file is in a third-party format.
-    pub(crate) fn history(&self) -> Option<Result<Loaded, InputError>> {
-        if !self.other_paths.is_empty() {
-            return None;
+    pub(crate) fn history(&self) -> Result<Option<Loaded>, InputError> {
+        if self.is_merged() {
+            return Ok(None);
         }
-        match load(self.input().ok()?, None) {
-            Ok(Loaded { format: Format::Raftlab | Format::Tracing, .. }) => None,
-            Err(LoadError::Trace(_) | LoadError::Empty | LoadError::NoFormat(_)) => None,
-            Ok(loaded) => Some(Ok(loaded)),
-            Err(error) => Some(Err((format!("{}: {error}", self.name()), Status::Unreadable))),
+        let Ok(input) = self.input() else { return Ok(None) };
+        match load(input, None) {
+            Ok(Loaded { format: Format::Raftlab | Format::Tracing, .. }) => Ok(None),
+            Err(LoadError::Trace(_) | LoadError::Empty | LoadError::NoFormat(_)) => Ok(None),
+            Ok(loaded) => Ok(Some(loaded)),
+            Err(error) => Err((format!("{}: {error}", self.name()), Status::Unreadable)),
         }
     }
 
     pub(crate) fn header(&self) -> Result<Header, InputError> {
-        match self.merged() {
-            Some(merged) => merged.map(|(header, _)| header),
-            None => self.open().map(|(header, _)| header),
+        if self.is_merged() {
+            self.open_merged().map(|(header, _)| header)
+        } else {
+            self.open().map(|(header, _)| header)
         }
     }
 
@@ -117,8 +120,8 @@ impl<'a> Trace<'a> {
         &self,
         mut on_record: impl FnMut(u64, Record),
     ) -> Result<Option<String>, InputError> {
-        if let Some(merged) = self.merged() {
-            let (header, mut files) = merged?;
+        if self.is_merged() {
+            let (header, mut files) = self.open_merged()?;
             files.ignore_real_clocks(&header);
             while let Some(next) = files.next_record() {
                 let (location, record) = next?;
@@ -160,9 +163,11 @@ impl<'a> Trace<'a> {
         &self,
         mut on_record: impl FnMut(Record),
     ) -> Result<Option<String>, InputError> {
-        if let Some(merged) = self.merged() {
-            let (_, mut files) = merged?;
-            files.in_causal_order().try_for_each(|next| next.map(&mut on_record))?;
+        if self.is_merged() {
+            let (_, mut files) = self.open_merged()?;
+            for next in files.in_causal_order() {
+                on_record(next?);
+            }
             *self.notes.borrow_mut() = files.notes;
             return Ok(None);
         }

@@ -137,7 +137,7 @@ fn build_page(args: &Args) -> Result<BuiltPage, InputError> {
     let header = match trace.header() {
         Ok(header) => header,
         Err(input_error) => {
-            let loaded = trace.history().unwrap_or(Err(input_error))?;
+            let Some(loaded) = trace.history()? else { return Err(input_error) };
             return Ok(build_history_page(trace.name(), &loaded, options, comparison));
         }
     };
@@ -147,10 +147,11 @@ fn build_page(args: &Args) -> Result<BuiltPage, InputError> {
     for note in trace.notes.borrow().iter() {
         print_error(note);
     }
-    let Checked { verdicts, violations: found, .. } = judge.finish(truncation.is_some(), &[]);
+    let Checked { verdicts, violations: located, .. } = judge.finish(truncation.is_some(), &[]);
+
     // List the violations in the order in which they were found, because the first may have caused
     // the others. Then add the failed rules that are still missing.
-    let mut violations: Vec<Violation> = found.into_iter().map(|found| found.violation).collect();
+    let mut violations: Vec<Violation> = located.into_iter().map(|it| it.violation).collect();
     for violation in verdicts.failed() {
         if !violations.iter().any(|known| known.rule.id == violation.rule.id) {
             violations.push(violation.clone());
@@ -221,7 +222,9 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
 fn export_shiviz(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::Result<Status> {
     let mut log =
         BufWriter::new(File::create(target).with_context(|| write_error_message(target))?);
-    let mut written = log.write_all(Shiviz::head().as_bytes());
+
+    // The callback cannot return an error, so keep the first one and stop writing.
+    let mut write_result = log.write_all(Shiviz::head().as_bytes());
     let mut shiviz = Shiviz::default();
     let mut records = 0_u64;
     let read_result = trace.for_each_with_outages(|record| {
@@ -229,11 +232,11 @@ fn export_shiviz(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::
             return;
         }
         records += 1;
-        if written.is_ok() {
-            written = log.write_all(shiviz.record(&record).as_bytes());
+        if write_result.is_ok() {
+            write_result = log.write_all(shiviz.record(&record).as_bytes());
         }
     });
-    written.and_then(|()| log.flush()).with_context(|| write_error_message(target))?;
+    write_result.and_then(|()| log.flush()).with_context(|| write_error_message(target))?;
 
     out.line(&format!("{}: {records} events for ShiViz", target.display()))?;
     out.paragraph(
@@ -302,9 +305,11 @@ fn output_path(
     output: Option<&Path>,
     extension: &str,
 ) -> anyhow::Result<PathBuf> {
-    let file = files.first().map_or("-", String::as_str);
-    let base = Path::new(if file == "-" { "trace" } else { file });
-    let default_path = base.with_extension(extension);
+    let base = match files.first() {
+        Some(file) if file != "-" => file.as_str(),
+        _ => "trace",
+    };
+    let default_path = Path::new(base).with_extension(extension);
     let target = output.map_or(default_path, Path::to_owned);
     if let Some(file) =
         files.iter().find(|file| *file != "-" && is_same_file(Path::new(file), &target))

@@ -85,11 +85,11 @@ fn write_list(f: &mut fmt::Formatter<'_>, opening: &str, values: &[Edn], end: ch
 pub(super) enum EdnError {
     /// The text ends inside a value.
     UnexpectedEnd,
-    Wrong(String),
+    Invalid(String),
 }
 
 fn syntax_error<T>(problem: impl Into<String>) -> Result<T, EdnError> {
-    Err(EdnError::Wrong(problem.into()))
+    Err(EdnError::Invalid(problem.into()))
 }
 
 /// Parses a sequence of values.
@@ -150,13 +150,13 @@ impl<'a> Parser<'a> {
             return syntax_error("is nested too deeply for an event");
         }
         self.skip()?;
-        let value = self.unchecked_value()?;
+        let value = self.value_at_offset()?;
         self.depth -= 1;
         Ok(value)
     }
 
     /// Parses the value at the current offset, without checking the depth.
-    fn unchecked_value(&mut self) -> Result<Edn, EdnError> {
+    fn value_at_offset(&mut self) -> Result<Edn, EdnError> {
         let first = self.rest().chars().next().ok_or(EdnError::UnexpectedEnd)?;
         match first {
             '"' => self.string().map(Edn::Text),
@@ -165,7 +165,7 @@ impl<'a> Parser<'a> {
             '[' => self.values_until(']').map(Edn::List),
             '(' => self.values_until(')').map(Edn::List),
             '}' | ']' | ')' => syntax_error(format!("has an unmatched `{first}`")),
-            '#' => self.dispatch(),
+            '#' => self.hash_prefixed_value(),
             '^' => {
                 // Metadata describes the value and is not part of it.
                 self.offset += 1;
@@ -185,7 +185,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses a value that starts with `#`: a set, a Clojure extension or a tag.
-    fn dispatch(&mut self) -> Result<Edn, EdnError> {
+    fn hash_prefixed_value(&mut self) -> Result<Edn, EdnError> {
         self.offset += 1;
         match self.rest().chars().next().ok_or(EdnError::UnexpectedEnd)? {
             '{' => {
@@ -297,7 +297,8 @@ impl<'a> Parser<'a> {
     /// Parses a `\u` escape, or two of them if they form a surrogate pair.
     fn unicode_escape(&mut self) -> Result<char, EdnError> {
         let mut units = vec![self.code_unit()?];
-        if (0xd800..0xdc00).contains(&units[0]) && self.eat("\\u") {
+        let is_high_surrogate = (0xd800..0xdc00).contains(&units[0]);
+        if is_high_surrogate && self.eat("\\u") {
             units.push(self.code_unit()?);
         }
         match char::decode_utf16(units).next() {

@@ -112,8 +112,10 @@ fn parse_time(value: &Edn) -> Option<i128> {
         }
         _ => return None,
     };
-    let (seconds, fraction) = text.split_once('.').unwrap_or((&text, ""));
+
+    // Scale the number to billionths, by padding or cutting its fraction to nine digits.
+    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
     let fraction: i128 = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
-    let seconds: i128 = seconds.parse().ok()?;
-    seconds.checked_mul(1_000_000_000)?.checked_add(fraction)
+    let whole: i128 = whole.parse().ok()?;
+    whole.checked_mul(1_000_000_000)?.checked_add(fraction)
 }

@@ -13,21 +13,27 @@ const LEVELS: [&str; 5] = ["INFO", "WARN", "ERROR", "DEBUG", "TRACE"];
 
 /// Whether a line is from a log rather than a plain history.
 pub(super) fn is_log_line(line: &str) -> bool {
-    let has_digits = |range| {
-        line.get(range).is_some_and(|part: &str| part.bytes().all(|byte| byte.is_ascii_digit()))
-    };
-    LEVELS.iter().any(|level| line.starts_with(level))
-        || has_digits(0..4) && line[4..].starts_with('-') && has_digits(5..7)
+    LEVELS.iter().any(|level| line.starts_with(level)) || starts_with_date(line)
+}
+
+/// Whether a line starts with a year and a month: `2024-08`.
+fn starts_with_date(line: &str) -> bool {
+    let Some(date) = line.as_bytes().get(.."2024-08".len()) else { return false };
+    date[..4].iter().all(u8::is_ascii_digit)
+        && date[4] == b'-'
+        && date[5..].iter().all(u8::is_ascii_digit)
 }
 
 /// Splits a line at its event type and returns the parts before and after it.
 pub(super) fn split(line: &str) -> Option<(&str, Type, &str)> {
-    let mut index = 0;
-    for word in line.split(char::is_whitespace) {
+    let mut start = 0;
+    for word_and_space in line.split_inclusive(char::is_whitespace) {
+        let end = start + word_and_space.len();
+        let word = word_and_space.trim_end();
         if let Some(kind) = word.strip_prefix(':').and_then(Type::from_name) {
-            return Some((line[..index].trim_end(), kind, line[index + word.len()..].trim()));
+            return Some((line[..start].trim_end(), kind, line[end..].trim()));
         }
-        index += word.len() + line[index + word.len()..].chars().next().map_or(0, char::len_utf8);
+        start = end;
     }
     None
 }
@@ -39,7 +45,7 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
     let mut in_log_message = false;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         let is_logged = is_log_line(line);
-        if line.trim().is_empty() || in_log_message && !is_logged {
+        if line.trim().is_empty() || (in_log_message && !is_logged) {
             continue;
         }
 
@@ -117,6 +123,6 @@ fn parse_value(text: &str) -> Result<Option<Edn>, String> {
         Err(EdnError::UnexpectedEnd) => {
             Err(format!("has `{text}` with an unclosed bracket or quote"))
         }
-        Err(EdnError::Wrong(problem)) => Err(problem),
+        Err(EdnError::Invalid(problem)) => Err(problem),
     }
 }

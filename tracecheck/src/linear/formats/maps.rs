@@ -33,7 +33,7 @@ fn parse_json(text: &str, offset: usize) -> Result<(Edn, usize), EdnError> {
             // Strip the position from the error, because it is relative to the start of the object.
             let error = error.to_string();
             let error = error.split(" at line ").next().unwrap_or_default();
-            Err(EdnError::Wrong(format!("is not JSON: {error}")))
+            Err(EdnError::Invalid(format!("is not JSON: {error}")))
         }
         _ => Err(EdnError::UnexpectedEnd),
     }

@@ -179,7 +179,7 @@ impl LoadError {
                 line,
                 "starts a value that is never closed; check for a missing bracket or quote",
             ),
-            EdnError::Wrong(problem) => LoadError::new(line, problem.as_str()),
+            EdnError::Invalid(problem) => LoadError::new(line, problem.as_str()),
         }
     }
 }
@@ -200,15 +200,15 @@ pub fn load(mut input: impl BufRead, format: Option<Format>) -> Result<Loaded, L
 
     // Stream a raftlab trace, because it may be larger than memory.
     let mut input = Text::new(input);
-    let (skipped, first) = first_line(&mut input)?;
-    let guess_format = || Format::guess(&String::from_utf8_lossy(&first));
+    let (blank_lines, first_line) = read_first_line(&mut input)?;
+    let guess_format = || Format::guess(&String::from_utf8_lossy(&first_line));
     if format.or_else(guess_format) == Some(Format::Raftlab) {
-        return load_raftlab(first.chain(input), skipped);
+        return load_raftlab(first_line.chain(input), blank_lines);
     }
 
     // Read any other file at once. Put the blank lines back, so that the line numbers are right.
-    let mut bytes = vec![b'\n'; usize::try_from(skipped).unwrap_or(0)];
-    bytes.extend(first);
+    let mut bytes = vec![b'\n'; usize::try_from(blank_lines).unwrap_or(0)];
+    bytes.extend(first_line);
     input
         .read_to_end(&mut bytes)
         .map_err(|error| LoadError::new(1, format!("cannot be read: {error}")))?;
@@ -218,15 +218,16 @@ pub fn load(mut input: impl BufRead, format: Option<Format>) -> Result<Loaded, L
     })?;
 
     // A history may have any fields, so it is only taken for another file if it cannot be read.
-    load_text(&text, format, skipped).map_err(|error| match other_formats::output(&text) {
+    load_text(&text, format, blank_lines).map_err(|error| match other_formats::output(&text) {
         Some(reason) => ReadError::unsupported(reason).into(),
         None => error,
     })
 }
 
-/// Reads a history in a third-party format. `skipped` is the number of blank lines at the start.
-fn load_text(text: &str, format: Option<Format>, skipped: u64) -> Result<Loaded, LoadError> {
-    let format = format.or_else(|| Format::guess(text)).ok_or(LoadError::NoFormat(skipped + 1))?;
+/// Reads a history in a third-party format. The text starts with `blank_lines` blank lines.
+fn load_text(text: &str, format: Option<Format>, blank_lines: u64) -> Result<Loaded, LoadError> {
+    let format =
+        format.or_else(|| Format::guess(text)).ok_or(LoadError::NoFormat(blank_lines + 1))?;
     let mut loaded = match format {
         Format::Tracing => tracing::read(text)?,
         Format::Json => processes::read(format, |on_event| maps::read_json(text, on_event))?,
@@ -255,25 +256,25 @@ pub fn value(input: &str) -> String {
 }
 
 /// Returns the first non-blank line, and the number of lines before it.
-fn first_line(input: &mut impl BufRead) -> Result<(u64, Vec<u8>), LoadError> {
-    let mut skipped = 0;
+fn read_first_line(input: &mut impl BufRead) -> Result<(u64, Vec<u8>), LoadError> {
+    let mut blank_lines = 0;
     let mut line = Vec::new();
     loop {
         let read = input.take(MAX_LINE_BYTES as u64 + 2).read_until(b'\n', &mut line);
-        read.map_err(|error| LoadError::new(skipped + 1, format!("cannot be read: {error}")))?;
+        read.map_err(|error| LoadError::new(blank_lines + 1, format!("cannot be read: {error}")))?;
         if line.is_empty() {
             return Err(LoadError::Empty);
         }
         if !line.trim_ascii().is_empty() {
-            return Ok((skipped, line));
+            return Ok((blank_lines, line));
         }
         line.clear();
-        skipped += 1;
+        blank_lines += 1;
     }
 }
 
-/// Reads the operations in a raftlab trace. `skipped` is the number of blank lines before it.
-fn load_raftlab(input: impl BufRead, skipped: u64) -> Result<Loaded, LoadError> {
+/// Reads the operations in a raftlab trace. `blank_lines` is the number of blank lines before it.
+fn load_raftlab(input: impl BufRead, blank_lines: u64) -> Result<Loaded, LoadError> {
     let (_, mut reader) = Reader::open(input)?;
     let mut history = History::new();
     let mut cut = None;
@@ -281,7 +282,7 @@ fn load_raftlab(input: impl BufRead, skipped: u64) -> Result<Loaded, LoadError> 
     while let Some(next) = reader.next_record() {
         match next {
             Ok((line, record)) => {
-                let line = line + skipped;
+                let line = line + blank_lines;
                 has_ended |= matches!(record.event, Recorded::RunEnd { .. });
                 history
                     .observe(&record.event, line)

@@ -92,14 +92,18 @@ impl HistoryProperties {
 
     /// Whether every value is a `[key value]` pair, as written by `jepsen.independent`.
     fn is_independent(&self) -> Result<bool, LoadError> {
-        match self.first_unpaired {
-            Some(line) if self.has_keys && self.pairs * 2 > self.invoked => {
-                let problem = "has no value of the form [key value], unlike most operations in \
-                               this file, so its key is unknown";
-                Err(LoadError::new(line, problem))
-            }
-            unpaired => Ok(self.has_keys && unpaired.is_none()),
+        if !self.has_keys {
+            return Ok(false);
         }
+        let Some(line) = self.first_unpaired else { return Ok(true) };
+
+        // If most values are pairs, the one that is not is probably a mistake.
+        if self.pairs * 2 > self.invoked {
+            let problem = "has no value of the form [key value], unlike most operations in this \
+                           file, so its key is unknown";
+            return Err(LoadError::new(line, problem));
+        }
+        Ok(false)
     }
 }
 
@@ -162,10 +166,9 @@ struct Processes {
     /// The number that the next named process gets.
     next_process: u64,
     /// See [`HistoryProperties::is_independent`].
-    independent: bool,
+    has_independent_keys: bool,
     pending: BTreeMap<u64, PendingOperation>,
-    /// The number of operations so far.
-    count: u64,
+    operation_count: u64,
 }
 
 impl Processes {
@@ -175,9 +178,9 @@ impl Processes {
             names: BTreeMap::new(),
             process_numbers: BTreeMap::new(),
             next_process: properties.max_process.map_or(1, |highest| highest.saturating_add(1)),
-            independent: properties.is_independent()?,
+            has_independent_keys: properties.is_independent()?,
             pending: BTreeMap::new(),
-            count: 0,
+            operation_count: 0,
         })
     }
 
@@ -214,7 +217,7 @@ impl Processes {
 
     fn add(&mut self, line: u64, mut event: Event) -> Result<(), LoadError> {
         // In a history of independent keys, the value is `[key value]`.
-        if self.independent
+        if self.has_independent_keys
             && event.key.is_none()
             && let Some(Edn::List(pair)) = &mut event.value
             && pair.len() == 2
@@ -237,15 +240,16 @@ impl Processes {
         let key = key.as_ref().map_or_else(|| REGISTER.to_owned(), Edn::text);
         let call = parse_call(line, &function, key.clone(), value)?;
 
-        self.count += 1;
-        let operation = PendingOperation { function, key, number: self.count };
-        if self.pending.insert(process, operation).is_some() {
+        self.operation_count += 1;
+        let operation = PendingOperation { function, key, number: self.operation_count };
+        let previous = self.pending.insert(process, operation);
+        if previous.is_some() {
             let problem = format!(
                 "invokes an operation on process {name}, whose previous operation is still pending"
             );
             return Err(LoadError::new(line, problem));
         }
-        let result = self.history.invoke(process, self.count, &call, line);
+        let result = self.history.invoke(process, self.operation_count, &call, line);
         result.map_err(|error| LoadError::from_history_error(line, &error))
     }
 
