@@ -37,6 +37,7 @@ pub struct JsonLines<W> {
 struct State<W> {
     writer: W,
     line: Vec<u8>,
+    /// The first failed write. Later records are not written.
     error: Option<io::Error>,
 }
 
@@ -78,11 +79,11 @@ impl<W: Write + Send + 'static> JsonLines<W> {
     /// Writes a record directly, without `tracing`.
     pub fn write(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let State { writer, line, error: failed } = &mut *state;
+        let State { writer, line, error } = &mut *state;
         line.clear();
         write_record(record, line);
-        if failed.is_none() {
-            *failed = writer.write_all(line).err();
+        if error.is_none() {
+            *error = writer.write_all(line).err();
         }
     }
 
@@ -112,7 +113,7 @@ where
     }
 }
 
-/// The previous subscriber.
+/// A layer that forwards events to the subscriber that [`JsonLines::listen`] has replaced.
 struct PreviousSubscriber(Dispatch);
 
 impl<S: tracing::Subscriber> Layer<S> for PreviousSubscriber {

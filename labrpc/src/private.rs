@@ -27,7 +27,9 @@ pub fn create(path: &Path) -> io::Result<File> {
 /// # Errors
 /// Returns an error if a directory cannot be created.
 pub fn create_dir_all(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    if let Some(parent) = path.parent() {
+        std::fs::create_dir_all(parent)?;
+    }
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);

@@ -82,10 +82,10 @@ impl Drop for Process {
 /// Returns a command for this program that does not inherit server settings from the environment.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
-    for (name, _) in
-        env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVSERVER_"))
-    {
-        command.env_remove(name);
+    for (name, _) in env::vars_os() {
+        if name.to_string_lossy().starts_with("KVSERVER_") {
+            command.env_remove(name);
+        }
     }
     command
 }
@@ -121,8 +121,12 @@ static PORT_COUNTER: LazyLock<Mutex<u64>> =
 /// Returns an error if there are not enough free ports.
 pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
     let mut port_counter = PORT_COUNTER.lock().unwrap_or_else(PoisonError::into_inner);
-    // Start over early rather than wrap around in the middle of a range.
-    if *port_counter % PORTS.len() as u64 + 2 * count as u64 > PORTS.len() as u64 {
+    let port_count = PORTS.len() as u64;
+
+    // Start over early rather than wrap around in the middle of a range. Allow for twice as many
+    // ports, because some may be in use.
+    let remaining_ports = port_count - *port_counter % port_count;
+    if remaining_ports < 2 * count as u64 {
         *port_counter = 0;
     }
 
@@ -132,7 +136,7 @@ pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
         if sockets.len() == count {
             break;
         }
-        let offset = *port_counter % PORTS.len() as u64;
+        let offset = *port_counter % port_count;
         *port_counter += 1;
         if let Ok(socket) = TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + offset as u16)) {
             sockets.push(socket);
@@ -155,7 +159,9 @@ pub fn http(port: u16, method: &str, path: &str, body: &str) -> Option<(u16, Str
     let mut response = String::new();
     stream.read_to_string(&mut response).ok()?;
     let (head, body) = response.split_once("\r\n\r\n")?;
-    Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
+    // The head starts with a status line such as `HTTP/1.0 200 OK`.
+    let status = head.split(' ').nth(1)?.parse().ok()?;
+    Some((status, body.to_owned()))
 }
 
 #[cfg(test)]

@@ -194,12 +194,14 @@ impl RealHost {
     }
 }
 
-/// Only the first call has an effect.
+/// Records why the incarnation has ended, and wakes its tasks. Only the first call has an effect.
 fn end(end_reason: &watch::Sender<Option<EndReason>>, reason: EndReason) {
-    end_reason.send_if_modified(|end_reason| {
-        let is_first = end_reason.is_none();
-        end_reason.get_or_insert(reason);
-        is_first
+    end_reason.send_if_modified(|current| {
+        if current.is_some() {
+            return false;
+        }
+        *current = Some(reason);
+        true
     });
 }
 

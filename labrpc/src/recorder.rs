@@ -31,7 +31,8 @@ pub fn with_cause_sync<T>(cause: Stamp, work: impl FnOnce() -> T) -> T {
 
 /// Returns the cause of the running code; see [`with_cause`].
 pub fn current_cause() -> Option<Stamp> {
-    ORIGIN.try_get().ok()??.downcast_ref().copied()
+    let Ok(Some(origin)) = ORIGIN.try_get() else { return None };
+    origin.downcast_ref().copied()
 }
 
 /// Records the events of one incarnation of a node.
@@ -60,6 +61,7 @@ impl Recorder {
         self.seq.set(self.seq.get() + 1);
         let at = self.position();
         if self.sink.keeps() {
+            // These events inherit the cause of the running code; see `with_cause`.
             let cause = match event {
                 Event::Logged { .. }
                 | Event::SpanStart { .. }
@@ -89,7 +91,7 @@ impl Recorder {
 
     /// Returns the stamp of the last record, if any.
     pub fn last(&self) -> Option<Stamp> {
-        (self.seq.get() > 0).then(|| self.position())
+        if self.seq.get() == 0 { None } else { Some(self.position()) }
     }
 
     /// Returns a function for [`End`](crate::End) and [`ServiceHandler`](crate::ServiceHandler)

@@ -134,17 +134,18 @@ where
         let serve_future = async {
             let mut response = pin!(self.service.clone().serve(context(), request.body));
             let body = poll_fn(|cx| poll_unless_refused(response.as_mut(), cx)).await?;
-            Ok((
-                body,
-                REPLY.with(|reply| reply.stamp.get()),
-                REPLY.with(|reply| reply.may_wait.get()),
-            ))
+            let stamp = REPLY.with(|options| options.stamp.get());
+            let may_wait = REPLY.with(|options| options.may_wait.get());
+            Ok(Reply { packet: Packet { from: self.me, stamp, body }, may_wait })
         };
-        let (body, stamp, may_wait) =
+        let mut reply =
             INCOMING.scope(incoming, REPLY.scope(ReplyOptions::default(), serve_future)).await?;
 
-        let stamp = stamp.or_else(|| (self.last_stamp)());
-        Ok(Reply { packet: Packet { from: self.me, stamp, body }, may_wait })
+        // Use the stamp of the server's last record, unless the handler has chosen one.
+        if reply.packet.stamp.is_none() {
+            reply.packet.stamp = (self.last_stamp)();
+        }
+        Ok(reply)
     }
 }
 

@@ -60,8 +60,10 @@ pub(crate) fn simulated() -> Option<Rc<dyn System>> {
 
 /// Returns the time since 1970. This clock can jump in either direction.
 pub fn unix_time() -> Duration {
-    simulated()
-        .map_or_else(|| UNIX_EPOCH.elapsed().unwrap_or_default(), |system| system.unix_time())
+    match simulated() {
+        Some(system) => system.unix_time(),
+        None => UNIX_EPOCH.elapsed().unwrap_or_default(),
+    }
 }
 
 /// Runs blocking work on another thread. It must not wait for a task, because a simulation runs it

@@ -102,6 +102,9 @@ impl Connector for PlainConnector {
         self: Rc<Self>,
         address: String,
     ) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
-        Box::pin(async move { Ok(crate::system::connect(&address).await?.0) })
+        Box::pin(async move {
+            let (stream, _local_address) = crate::system::connect(&address).await?;
+            Ok(stream)
+        })
     }
 }

@@ -21,6 +21,7 @@ fn count_allocation<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
 
         // Report a stack that is almost full now. If it overflowed inside the allocator, the
         // allocator's lock would stay held, and reporting the problem requires memory.
+        // The address of a local variable shows how far the stack has grown.
         let stack_marker = 0_u8;
         let free_stack = (&raw const stack_marker).addr().saturating_sub(state.stack_bottom.get());
         if free_stack < MIN_STACK_BYTES {
@@ -41,8 +42,9 @@ fn count_allocation<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
     })
 }
 
-// A layout's size always fits in an isize. SAFETY: every call is forwarded to the system allocator
-// unchanged.
+// The casts are lossless, because a layout's size always fits in an isize.
+//
+// SAFETY: every call is forwarded to the system allocator unchanged.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: guaranteed by the caller.

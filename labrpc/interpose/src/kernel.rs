@@ -3,24 +3,28 @@
 use crate::state::{STATE, State, Stuck, park_forever};
 use libc::{c_int, timespec};
 
-/// The wall-clock time at virtual time 0: 2026-01-01, one day after the simulated machine booted.
-const EPOCH: u64 = 1_767_225_600;
-const UPTIME: u64 = 86_400;
+/// What the wall clock shows at virtual time 0: 2026-01-01.
+const EPOCH_SECONDS: u64 = 1_767_225_600;
+/// What the monotonic clocks show at virtual time 0: one day since the machine booted.
+const UPTIME_SECONDS: u64 = 86_400;
 
 /// Returns what this thread's wall clock shows at virtual time 0. The limit keeps it in a `time_t`.
 fn epoch() -> u64 {
-    EPOCH.saturating_add_signed(STATE.with(|state| state.clock_offset.get())).min(1 << 62)
+    EPOCH_SECONDS.saturating_add_signed(STATE.with(|state| state.clock_offset.get())).min(1 << 62)
 }
 
 /// Returns what a clock shows, or `None` if this thread sees the real one.
 pub(crate) fn virtual_time(clock: libc::clockid_t) -> Option<timespec> {
     let base = match clock {
         libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => epoch(),
-        libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_COARSE => UPTIME,
-        libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_BOOTTIME => UPTIME,
+        libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_COARSE => UPTIME_SECONDS,
+        libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_BOOTTIME => UPTIME_SECONDS,
         _ => return None,
     };
-    let now = STATE.with(|state| state.enabled.get().then(|| state.now.get()))?;
+    if !STATE.with(|state| state.enabled.get()) {
+        return None;
+    }
+    let now = STATE.with(|state| state.now.get());
     Some(timespec {
         tv_sec: (base + now / 1_000_000_000) as libc::time_t,
         tv_nsec: (now % 1_000_000_000) as libc::c_long,
@@ -40,13 +44,23 @@ pub(crate) extern "C" fn on_stop(_: c_int) {
     }
 }
 
-/// Signals that terminate the whole program, each with a description of its cause.
-pub(crate) const FATAL_SIGNALS: [(c_int, &str); 5] = [
-    (libc::SIGSEGV, "it accesses invalid memory"),
-    (libc::SIGBUS, "it accesses invalid memory"),
-    (libc::SIGABRT, "it aborts, for example after a panic in a destructor"),
-    (libc::SIGILL, "it aborts, for example after a panic in a destructor"),
-    (libc::SIGFPE, "it raises an arithmetic exception, such as a division by zero"),
+/// A signal that terminates the whole program.
+pub(crate) struct FatalSignal {
+    pub(crate) number: c_int,
+    /// What the code has done, for the report.
+    pub(crate) cause: &'static str,
+}
+
+const INVALID_ACCESS: &str = "it accesses invalid memory";
+const ABORT: &str = "it aborts, for example after a panic in a destructor";
+const ARITHMETIC: &str = "it raises an arithmetic exception, such as a division by zero";
+
+pub(crate) const FATAL_SIGNALS: [FatalSignal; 5] = [
+    FatalSignal { number: libc::SIGSEGV, cause: INVALID_ACCESS },
+    FatalSignal { number: libc::SIGBUS, cause: INVALID_ACCESS },
+    FatalSignal { number: libc::SIGABRT, cause: ABORT },
+    FatalSignal { number: libc::SIGILL, cause: ABORT },
+    FatalSignal { number: libc::SIGFPE, cause: ARITHMETIC },
 ];
 
 /// Returns the virtual time in nanoseconds at which a futex wait times out. `FUTEX_WAIT` takes a
@@ -58,6 +72,6 @@ pub(crate) fn futex_deadline(operation: c_int, time: &timespec, now: u64) -> u64
     match operation & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAIT => now.saturating_add(nanos_since(0)),
         _ if operation & libc::FUTEX_CLOCK_REALTIME != 0 => nanos_since(epoch()),
-        _ => nanos_since(UPTIME),
+        _ => nanos_since(UPTIME_SECONDS),
     }
 }

@@ -152,6 +152,8 @@ unsafe extern "C" fn syscall(
         return unsafe { getrandom(arg1 as *mut c_void, arg2 as size_t, arg3 as c_uint) as c_long };
     }
 
+    // Pass on every call except a futex wait by a node's code. For a futex, `arg1` is its address,
+    // `arg2` the operation, `arg3` the expected value and `arg4` the timeout.
     let is_wait =
         matches!(arg2 as c_int & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET);
     if number != libc::SYS_futex || !is_wait || !STATE.with(forbids_blocking) {
@@ -176,7 +178,7 @@ unsafe extern "C" fn syscall(
 
     // Without a timeout, wait in real time up to the limit, because another run's thread may hold
     // the lock briefly, for example to print.
-    let wait = c_long::from(arg2 as c_int & !libc::FUTEX_CMD_MASK | libc::FUTEX_WAIT);
+    let relative_wait = c_long::from(arg2 as c_int & !libc::FUTEX_CMD_MASK | libc::FUTEX_WAIT);
     let limit = STATE.with(|state| state.lock_wait.get());
     let limit = timespec {
         tv_sec: limit.as_secs() as libc::time_t,
@@ -184,7 +186,8 @@ unsafe extern "C" fn syscall(
     };
     loop {
         // SAFETY: the caller provides the futex word, and `limit` is a local variable.
-        let result = unsafe { real(number, arg1, wait, arg3, &raw const limit as c_long, 0, 0) };
+        let result =
+            unsafe { real(number, arg1, relative_wait, arg3, &raw const limit as c_long, 0, 0) };
         // SAFETY: this is the thread's own `errno`.
         if result == 0 || unsafe { *libc::__errno_location() } != libc::ETIMEDOUT {
             return result;
@@ -248,17 +251,20 @@ impl ThreadMonitor {
         let result = unsafe { libc::pthread_getcpuclockid(libc::pthread_self(), &mut clock) };
         // SAFETY: this call has no arguments. The function `gettid` exists only since glibc 2.30.
         let thread = unsafe { libc::syscall(libc::SYS_gettid) };
-        (result == 0).then_some(ThreadMonitor { clock, thread })
+        if result == 0 { Some(ThreadMonitor { clock, thread }) } else { None }
     }
 
     /// Returns the CPU time that the thread has used, or `None` once it has exited.
     pub fn cpu_time(&self) -> Option<Duration> {
         // SAFETY: an all-zero `timespec` is valid.
         let mut time: timespec = unsafe { zeroed() };
-        // SAFETY: see above. If the thread has ended, its clock is unknown, and the call merely
-        // returns an error.
+        // SAFETY: `time` is valid. If the thread has ended, its clock is unknown, and the call
+        // merely returns an error.
         let result = unsafe { clock_gettime(self.clock, &mut time) };
-        (result == 0).then(|| Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
+        if result != 0 {
+            return None;
+        }
+        Some(Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
     }
 
     /// Reports the thread as stuck in a loop, and parks it forever. Does nothing if the thread is
@@ -288,7 +294,7 @@ extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void
     // SAFETY: the kernel fills in this structure.
     let (was_raised, address) =
         unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
-    let index = FATAL_SIGNALS.iter().position(|(fatal, _)| *fatal == signal).unwrap_or(0);
+    let index = FATAL_SIGNALS.iter().position(|fatal| fatal.number == signal).unwrap_or(0);
 
     if STATE.with(|state| state.enabled.get()) {
         // The stack has overflowed if `stack_is_full` raised the signal, or if the address is near
@@ -298,8 +304,7 @@ extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void
         if signal == libc::SIGSEGV && (was_raised || is_near_stack_end) {
             park_forever(Stuck::Stack);
         }
-        let (_, description) = FATAL_SIGNALS[index];
-        park_forever(Stuck::Signal(description));
+        park_forever(Stuck::Signal(FATAL_SIGNALS[index].cause));
     }
 
     // The fault did not occur in a run. Restore the previous handler, which receives the signal
@@ -327,12 +332,12 @@ fn install_handlers() {
             action.sa_sigaction =
                 on_fault as extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) as usize;
             action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
-            for ((signal, _), previous) in FATAL_SIGNALS.iter().zip(&mut previous) {
-                libc::sigaction(*signal, null(), previous);
+            for (signal, previous) in FATAL_SIGNALS.iter().zip(&mut previous) {
+                libc::sigaction(signal.number, null(), previous);
             }
             let _ = PREVIOUS_ACTIONS.set(previous);
-            for (signal, _) in FATAL_SIGNALS {
-                libc::sigaction(signal, &action, null_mut());
+            for signal in FATAL_SIGNALS {
+                libc::sigaction(signal.number, &action, null_mut());
             }
         }
     });

@@ -49,7 +49,7 @@ pub(crate) struct State {
     /// The state of the thread's random number generator, and how many numbers it has drawn.
     pub(crate) rng_state: Cell<u64>,
     pub(crate) draws: Cell<u64>,
-    /// The amount to subtract from the next random number.
+    /// The amount to subtract from the next random number; see [`hide_first_hash`].
     pub(crate) next_random_offset: Cell<u64>,
     /// Bytes allocated and not yet freed, and the limit.
     pub(crate) allocated: Cell<isize>,
@@ -154,7 +154,8 @@ pub(crate) fn draw(state: &State) -> u64 {
     state.draws.set(state.draws.get() + 1);
     let mixed = (next ^ (next >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    (mixed ^ (mixed >> 31)).wrapping_sub(state.next_random_offset.take())
+    let offset = state.next_random_offset.take();
+    (mixed ^ (mixed >> 31)).wrapping_sub(offset)
 }
 
 /// Calls `action`, which creates this thread's first `RandomState`, without affecting the code
@@ -162,15 +163,15 @@ pub(crate) fn draw(state: &State) -> u64 {
 /// random byte stream is reset.
 ///
 /// The standard library draws two keys per thread, and increments the first key for each subsequent
-/// `RandomState`.
+/// `RandomState`. So the first key is drawn one too low, and the increment makes up for that.
 pub fn hide_first_hash(action: impl FnOnce()) {
-    let random = STATE.with(|state| {
+    let saved_rng_state = STATE.with(|state| {
         state.next_random_offset.set(1);
         state.rng_state.get()
     });
     action();
     STATE.with(|state| {
         state.next_random_offset.set(0);
-        state.rng_state.set(random);
+        state.rng_state.set(saved_rng_state);
     });
 }

@@ -21,8 +21,8 @@ pub(crate) enum Action {
 }
 
 struct ScheduledAction {
-    at: u64,
-    order: u64,
+    due_ns: u64,
+    sequence: u64,
     action: Action,
 }
 
@@ -39,9 +39,10 @@ impl PartialOrd for ScheduledAction {
 }
 impl Ord for ScheduledAction {
     fn cmp(&self, other: &Self) -> Ordering {
-        // A single number is compared without a branch.
+        // Order by time, then by sequence number. Both are packed into one number, because that
+        // is compared without a branch.
         let key_of = |scheduled: &ScheduledAction| {
-            u128::from(scheduled.at) << 64 | u128::from(scheduled.order)
+            u128::from(scheduled.due_ns) << 64 | u128::from(scheduled.sequence)
         };
         key_of(self).cmp(&key_of(other))
     }
@@ -51,7 +52,8 @@ impl Ord for ScheduledAction {
 #[derive(Default)]
 pub(crate) struct Clock {
     now: Cell<u64>,
-    order: Cell<u64>,
+    /// The sequence number of the next action, which orders actions that are due at the same time.
+    sequence: Cell<u64>,
     heap: RefCell<BinaryHeap<Reverse<ScheduledAction>>>,
 }
 
@@ -60,12 +62,12 @@ impl Clock {
         self.now.get()
     }
 
-    /// Schedules an action for `at`, after everything already scheduled for that instant.
-    pub(crate) fn schedule(&self, at: u64, action: Action) {
-        let order = self.order.get();
-        self.order.set(order + 1);
-        let at = at.max(self.now());
-        self.heap.borrow_mut().push(Reverse(ScheduledAction { at, order, action }));
+    /// Schedules an action for `due_ns`, after everything already scheduled for that instant.
+    pub(crate) fn schedule(&self, due_ns: u64, action: Action) {
+        let sequence = self.sequence.get();
+        self.sequence.set(sequence + 1);
+        let due_ns = due_ns.max(self.now());
+        self.heap.borrow_mut().push(Reverse(ScheduledAction { due_ns, sequence, action }));
     }
 
     /// Advances to the next action and returns it. Sleeps that have been dropped are skipped
@@ -74,13 +76,14 @@ impl Clock {
         loop {
             let Reverse(next) = self.heap.borrow_mut().pop()?;
             let abandoned = match &next.action {
+                // The `Sleep` holds the only other reference.
                 Action::Wake(sleeper) => Rc::strong_count(sleeper) == 1,
                 Action::Ring(alarm) => alarm.strong_count() == 0,
                 Action::Callback(_) => false,
             };
             if !abandoned {
-                self.now.set(next.at);
-                labrpc_interpose::set_now(next.at);
+                self.now.set(next.due_ns);
+                labrpc_interpose::set_now(next.due_ns);
                 return Some(next.action);
             }
         }
@@ -95,16 +98,17 @@ impl Clock {
 
     /// Removes all scheduled actions.
     pub(crate) fn clear(&self) {
+        // Drop the actions after releasing the heap, because a destructor may schedule another.
         let scheduled = std::mem::take(&mut *self.heap.borrow_mut());
         drop(scheduled);
     }
 
-    pub(crate) fn sleep_until(&self, at: u64) -> Sleep {
+    pub(crate) fn sleep_until(&self, due_ns: u64) -> Sleep {
         let sleeper = Rc::new(Sleeper::default());
-        if at <= self.now() {
+        if due_ns <= self.now() {
             sleeper.fired.set(true);
         } else {
-            self.schedule(at, Action::Wake(sleeper.clone()));
+            self.schedule(due_ns, Action::Wake(sleeper.clone()));
         }
         Sleep(sleeper)
     }

@@ -26,7 +26,8 @@ struct Task {
     owner: Incarnation,
     /// `None` while the task is being polled.
     future: Option<(LocalBoxFuture<'static, ()>, Waker)>,
-    wake: Arc<TaskWaker>,
+    /// What the task's `Waker` points to.
+    wake_state: Arc<TaskWaker>,
 }
 
 #[derive(Default)]
@@ -55,7 +56,7 @@ struct Slots {
 impl Slots {
     /// Returns a task unless it has ended.
     fn get(&mut self, id: TaskId) -> Option<&mut Task> {
-        self.slots[id.slot].as_mut().filter(|task| task.wake.id == id)
+        self.slots[id.slot].as_mut().filter(|task| task.wake_state.id == id)
     }
 }
 
@@ -76,6 +77,13 @@ const MAX_CAPTURED_WAKE_UPS: usize = 20;
 struct WakeUp {
     node: Option<Node>,
     backtrace: Backtrace,
+}
+
+/// The node and the source location of a [`WakeUp`], as far as they are known.
+#[derive(Clone, Default)]
+pub(crate) struct WakeSource {
+    pub(crate) node: Option<Node>,
+    pub(crate) location: Option<String>,
 }
 
 impl ReadyQueue {
@@ -138,17 +146,20 @@ impl Executor {
         future: LocalBoxFuture<'static, ()>,
     ) -> (TaskId, Waker) {
         let mut tasks = self.tasks.borrow_mut();
-        let slot = tasks.free_slots.pop().unwrap_or(tasks.slots.len());
-        if slot == tasks.slots.len() {
-            tasks.slots.push(None);
-        }
+        let slot = match tasks.free_slots.pop() {
+            Some(slot) => slot,
+            None => {
+                tasks.slots.push(None);
+                tasks.slots.len() - 1
+            }
+        };
 
         tasks.spawn_count += 1;
         let id = TaskId { slot, serial: tasks.spawn_count };
-        let wake =
+        let wake_state =
             Arc::new(TaskWaker { id, queued: AtomicBool::new(false), ready: self.ready.clone() });
-        let waker = Waker::from(wake.clone());
-        tasks.slots[slot] = Some(Task { owner, future: Some((future, waker.clone())), wake });
+        let waker = Waker::from(wake_state.clone());
+        tasks.slots[slot] = Some(Task { owner, future: Some((future, waker.clone())), wake_state });
         (id, waker)
     }
 
@@ -169,7 +180,7 @@ impl Executor {
                 self.woken_while_paused.borrow_mut().push(id);
                 continue;
             }
-            task.wake.queued.store(false, Ordering::Relaxed);
+            task.wake_state.queued.store(false, Ordering::Relaxed);
             if let Some((future, waker)) = task.future.take() {
                 return Some(RunningTask { node, future, waker, id });
             }
@@ -179,12 +190,14 @@ impl Executor {
     /// Stops running a node's tasks until [`Executor::resume`]. Returns false if it was already
     /// paused.
     pub(crate) fn pause(&self, node: Node) -> bool {
-        self.paused.borrow_mut().insert(node, ()).is_none()
+        let was_paused = self.paused.borrow_mut().insert(node, ()).is_some();
+        !was_paused
     }
 
     /// Resumes a paused node's tasks. Returns false if it was not paused.
     pub(crate) fn resume(&self, node: Node) -> bool {
-        if self.paused.borrow_mut().remove(&node).is_none() {
+        let was_paused = self.paused.borrow_mut().remove(&node).is_some();
+        if !was_paused {
             return false;
         }
         // Tasks of nodes that are still paused return to this list at their next turn.
@@ -231,8 +244,9 @@ impl Executor {
         let mut dead_tasks = Vec::new();
         let mut tasks = self.tasks.borrow_mut();
         for slot in 0..tasks.slots.len() {
-            if tasks.slots[slot].as_ref().is_some_and(|task| should_drop(&task.owner)) {
-                dead_tasks.extend(tasks.slots[slot].take());
+            let dead_task = tasks.slots[slot].take_if(|task| should_drop(&task.owner));
+            if let Some(task) = dead_task {
+                dead_tasks.push(task);
                 tasks.free_slots.push(slot);
             }
         }
@@ -251,16 +265,16 @@ impl Executor {
 
     /// Returns the node and source location recorded by [`Executor::capture_wake_up`]. If student
     /// code and kit code wake each other, the student's location is preferred.
-    pub(crate) fn captured_wake_up(&self) -> (Option<Node>, Option<String>) {
+    pub(crate) fn take_wake_source(&self) -> WakeSource {
         let captured = std::mem::take(&mut *self.ready.captured());
-        let mut locations = Vec::new();
+        let mut sources = Vec::new();
         for WakeUp { node, backtrace } in &captured {
-            locations.push((*node, location::find_location(backtrace)));
+            sources.push(WakeSource { node: *node, location: location::find_location(backtrace) });
         }
-        let student_code = locations
+        let student_code = sources
             .iter()
-            .find(|(_, location)| location.as_deref().is_some_and(location::is_student_location));
-        student_code.or(locations.first()).cloned().unwrap_or_default()
+            .find(|source| source.location.as_deref().is_some_and(location::is_student_location));
+        student_code.or(sources.first()).cloned().unwrap_or_default()
     }
 
     /// Returns the number of tasks per node.

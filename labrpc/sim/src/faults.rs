@@ -36,7 +36,8 @@ impl Sim {
     /// Crashes a node and erases its disk. It can start again in a new incarnation, with an empty
     /// disk.
     pub fn delete(&self, node: Node) {
-        if self.crash_with(node, " and erase its disk", |_| {}) {
+        let is_planned = self.crash_with(node, " and erase its disk", |_| {});
+        if is_planned {
             self.world.nodes.replace_disk(node);
         }
     }
@@ -81,8 +82,8 @@ impl Sim {
         self.world.use_wall_clock();
     }
 
-    /// Counts a fault that the test injects itself, described as `verb what`. Returns false if the
-    /// plan leaves it out.
+    /// Counts a fault that the test injects itself, described as `verb description`. Returns
+    /// false if the plan leaves it out.
     pub fn begin_fault(&self, verb: &str, description: &str) -> bool {
         let faults = &self.world.faults;
         let Some(number) = faults.next_fault(None) else { return false };
@@ -101,7 +102,11 @@ impl Sim {
     pub fn pause(&self, server: Server) {
         let World { nodes, faults, executor, fault_recorder, .. } = &*self.world;
         let Some(number) = faults.next_fault(None) else { return };
-        if nodes.is_up(server.into()) && executor.pause(server.into()) {
+        if !nodes.is_up(server.into()) {
+            return;
+        }
+        let was_running = executor.pause(server.into());
+        if was_running {
             faults.record_fault(number, "pause", &server.to_string());
             fault_recorder.record(Event::Pause { server_id: server }, None, None);
         }
@@ -109,7 +114,8 @@ impl Sim {
 
     /// Resumes a paused server. Its timers may be overdue, and messages may be waiting.
     pub fn resume(&self, server: Server) {
-        if self.world.executor.resume(server.into()) {
+        let was_paused = self.world.executor.resume(server.into());
+        if was_paused {
             self.world.fault_recorder.record(Event::Resume { server_id: server }, None, None);
         }
     }
@@ -138,6 +144,7 @@ impl Sim {
             if let Some(server) = node.server() {
                 self.resume(server);
             }
+            // For both faults, 0 means none.
             self.crash_at_point(*node, 0);
             self.set_clock(*node, 0);
         }
@@ -161,7 +168,8 @@ impl Sim {
     pub fn cut(&self, from: Server, to: Server) {
         let faults = &self.world.faults;
         let Some(number) = faults.next_fault(Some(Group::Cuts)) else { return };
-        if self.set_link(from, to, LinkState::Cut) {
+        let changed = self.set_link(from, to, LinkState::Cut);
+        if changed {
             faults.record_fault(number, "cut", &format!("{from}→{to}"));
         }
     }

@@ -23,6 +23,13 @@ impl Incarnation {
         Incarnation { node, number, alive: Rc::new(Cell::new(true)), closes_sockets: Rc::default() }
     }
 
+    /// Creates a placeholder that counts as ended, so that nothing done in its name has an effect.
+    pub(crate) fn never_started(node: Node) -> Self {
+        let incarnation = Incarnation::new(node, 0);
+        incarnation.end();
+        incarnation
+    }
+
     /// Returns the keys of the random streams for the host and for `select!`.
     pub(crate) fn stream_keys(&self, seed: u64) -> [u64; 2] {
         let label = format!("{} incarnation {}", self.node, self.number);

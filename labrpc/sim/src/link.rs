@@ -133,7 +133,8 @@ impl Links {
         let Some(rate) = self.read(from, to, |link| link.bytes_per_s) else { return 0 };
         let mut busy_until = self.busy_until.borrow_mut();
         let until = busy_until.get_or_default((from, to));
-        *until = now.max(*until) + bytes as u64 * 1_000_000_000 / rate.max(1);
+        let transmission_ns = bytes as u64 * 1_000_000_000 / rate.max(1);
+        *until = now.max(*until) + transmission_ns;
         *until - now
     }
 

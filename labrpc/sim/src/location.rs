@@ -1,7 +1,6 @@
 //! Finds the location in the student's own code where something happened.
 
 use raftlab_cargo::workspace_root;
-use raftlab_types::sorted::SortedMap;
 use std::backtrace::Backtrace;
 use std::panic::Location;
 use std::path::Path;
@@ -33,7 +32,9 @@ fn roots() -> &'static [String] {
         // The grader's sandbox hides the workspace, but debug information still names the folder in
         // which the code was compiled. This path is only compared, and never opened.
         let compiled_in = env!("CARGO_MANIFEST_DIR").replace('\\', "/");
-        roots.extend(compiled_in.strip_suffix("labrpc/sim").map(str::to_owned));
+        if let Some(root) = compiled_in.strip_suffix("labrpc/sim") {
+            roots.push(root.to_owned());
+        }
         // With `trim-paths` in the profile.
         roots.push("./".to_owned());
         roots
@@ -83,14 +84,15 @@ pub fn find_functions(backtrace: &Backtrace) -> Vec<String> {
     } else {
         frames.truncate(1);
     }
-    let names: SortedMap<String, ()> =
-        frames.into_iter().map(|frame| (frame.function, ())).collect();
-    names.iter().map(|(name, ())| name.clone()).collect()
+    let mut names: Vec<String> = frames.into_iter().map(|frame| frame.function).collect();
+    names.sort_unstable();
+    names.dedup();
+    names
 }
 
 /// Returns whether the file, as named by the compiler, is in the workspace and not part of the kit.
 pub fn is_user_file(file: &str) -> bool {
-    user_location(&format!("{file}:1:1")).is_some()
+    user_path(file).is_some()
 }
 
 /// Returns whether this `file:line` location is in a student-written file.
@@ -123,22 +125,25 @@ fn user_frames(backtrace: &Backtrace) -> Vec<Frame> {
             function = line.split_once(": ").map_or(line, |(_, name)| name);
             continue;
         };
-        if let Some((file, line)) = user_location(location) {
-            frames.push(Frame { function: function.to_owned(), file, line });
+        if let Some(frame) = user_frame(function, location) {
+            frames.push(frame);
         }
     }
     frames
 }
 
-/// Returns the file and line of a frame such as `/path/file.rs:7:9`, if the file is in the
-/// workspace and not part of the kit.
-fn user_location(frame: &str) -> Option<(String, String)> {
-    let frame = frame.replace('\\', "/");
-    let mut parts = frame.rsplitn(3, ':');
-    let _column = parts.next()?;
-    let line = parts.next()?;
-    // The build may have made paths relative to the workspace.
-    let file = without_root(parts.next()?);
+/// Returns the frame for a location such as `/path/file.rs:7:9`, if that is in the user's own code.
+fn user_frame(function: &str, location: &str) -> Option<Frame> {
+    let (file_and_line, _column) = location.rsplit_once(':')?;
+    let (file, line) = file_and_line.rsplit_once(':')?;
+    let file = user_path(file)?;
+    Some(Frame { function: function.to_owned(), file, line: line.to_owned() })
+}
+
+/// Returns a file's path relative to the workspace, if it is inside and not part of the kit.
+fn user_path(path: &str) -> Option<String> {
+    let path = path.replace('\\', "/");
+    let file = without_root(&path);
 
     // A path that is still absolute, on Unix or with a drive letter, is outside the workspace.
     let is_external = file.starts_with('/') || file.chars().nth(1) == Some(':');
@@ -146,5 +151,5 @@ fn user_location(frame: &str) -> Option<(String, String)> {
     if is_external || is_kit || !file.ends_with(".rs") {
         return None;
     }
-    Some((file.to_owned(), line.to_owned()))
+    Some(file.to_owned())
 }

@@ -89,20 +89,32 @@ impl Network {
 
     /// Picks a random delay for a message.
     pub(crate) fn delay(&self, range: &RangeInclusive<u64>) -> u64 {
+        // Draw even if the plan asks for the minimum, so that later random numbers stay the same.
         let delay = self.draw(range);
         if self.faults.plan().prompt { *range.start() } else { delay }
     }
 
-    /// Counts the bytes of a message. For a request, `requester` is its sender and its service.
-    pub(crate) fn count(&self, bytes: usize, requester: Option<(Node, &'static str)>) {
-        let mut counters = self.counters.borrow_mut();
-        counters.bytes += bytes as u64;
-        if let Some(sender) = requester {
-            counters.rpcs += 1;
-            let mut sent = self.sent_requests.borrow_mut();
-            let sent = sent.get_or_default(sender);
-            sent.rpcs += 1;
-            sent.bytes += bytes as u64;
+    /// Adds a request to the total traffic, and to that from its sender to `service`.
+    pub(crate) fn count_request(&self, from: Node, service: &'static str, bytes: usize) {
+        let mut total = self.counters.borrow_mut();
+        total.rpcs += 1;
+        total.bytes += bytes as u64;
+
+        let mut sent_requests = self.sent_requests.borrow_mut();
+        let sent = sent_requests.get_or_default((from, service));
+        sent.rpcs += 1;
+        sent.bytes += bytes as u64;
+    }
+
+    pub(crate) fn count_reply(&self, bytes: usize) {
+        self.counters.borrow_mut().bytes += bytes as u64;
+    }
+
+    /// Asks the test what to do with a message. Returns `None` if it is sent as usual.
+    pub(crate) fn ask_interceptor(&self, message: &Message) -> Option<Handling> {
+        match &mut *self.interceptor.borrow_mut() {
+            Some(interceptor) => interceptor(message),
+            None => None,
         }
     }
 
@@ -124,7 +136,7 @@ pub(crate) struct SimWire {
     pub(crate) service: &'static str,
     pub(crate) describe: Describe,
     /// The method of all calls, if the caller records its messages as `RpcSend`.
-    pub(crate) method: Option<Rc<str>>,
+    pub(crate) traced_method: Option<Rc<str>>,
 }
 
 type CallResult = Result<Packet<Vec<u8>>, RpcError>;
@@ -184,6 +196,7 @@ const DROPPED: &str = "dropped at random";
 struct Call {
     wire: SimWire,
     slot: Rc<Slot>,
+    /// See [`MessageType::method`].
     method: u8,
     /// Whether the test has delayed the request; see [`Handling::Hold`].
     was_held: Cell<bool>,
@@ -198,7 +211,7 @@ impl Call {
         let is_reply = leg == Leg::Reply;
         let kind = MessageType { service: self.wire.service, method: self.method, is_reply };
         let message = Message { from, to, kind, answers_held: self.was_held.get() };
-        let handling = network.interceptor.borrow_mut().as_mut()?(&message)?;
+        let handling = network.ask_interceptor(&message)?;
 
         // The test's choice counts as a loss, so the plan can skip it.
         let action = match (&handling, leg) {
@@ -209,7 +222,7 @@ impl Call {
             (Handling::Repeat(_), Leg::Request) if !network.fifo.is_enabled() => "repeat a request",
             (Handling::Repeat(_), _) => return None,
         };
-        if network.faults.next_loss(from, to, action) { Some(handling) } else { None }
+        if network.faults.try_inject_loss(from, to, action) { Some(handling) } else { None }
     }
 
     fn sender_and_receiver(&self, leg: Leg) -> (Node, Node) {
@@ -225,7 +238,7 @@ impl Call {
     fn send(self: Rc<Self>, request: Packet<Vec<u8>>) {
         let network = &self.wire.network;
         let (from, to) = self.sender_and_receiver(Leg::Request);
-        network.count(request.body.len(), Some((from, self.wire.service)));
+        network.count_request(from, self.wire.service, request.body.len());
         let Link { lose_requests, duplicate_requests, delay_ns, cut, .. } =
             network.links.read(from, to, Link::clone);
         if cut {
@@ -252,7 +265,7 @@ impl Call {
         // Lose or duplicate the request at random. Draw before asking the plan, so that a skipped
         // fault uses the same random numbers.
         if network.chance(lose_requests) {
-            if network.faults.next_loss(from, to, "lose a request") {
+            if network.faults.try_inject_loss(from, to, "lose a request") {
                 return self.lose(Some(&request), Leg::Request, DROPPED);
             }
             let delay = self.delay_without_loss(&delay_ns);
@@ -260,7 +273,7 @@ impl Call {
         }
         if network.chance(duplicate_requests) && !network.fifo.is_enabled() {
             let delay = network.delay(&delay_ns);
-            if network.faults.next_loss(from, to, "repeat a request") {
+            if network.faults.try_inject_loss(from, to, "repeat a request") {
                 self.clone().arrive_after(delay, request.clone());
             }
         }
@@ -270,7 +283,7 @@ impl Call {
     }
 
     fn arrive_after(self: Rc<Self>, delay: u64, request: Packet<Vec<u8>>) {
-        let delay = delay + self.transmission_time(request.body.len(), Leg::Request);
+        let delay = delay + self.enqueue_for_transmission(request.body.len(), Leg::Request);
         let arrive = self.in_order(Leg::Request, |call| call.arrive(request));
         self.wire.network.schedule_boxed(delay, arrive);
     }
@@ -287,8 +300,8 @@ impl Call {
         fifo.send(clock, self.sender_and_receiver(leg), move || deliver(call))
     }
 
-    /// Returns how long the link takes to transmit a message.
-    fn transmission_time(&self, bytes: usize, leg: Leg) -> u64 {
+    /// Queues a message behind the earlier ones on its link. Returns the time until it is sent.
+    fn enqueue_for_transmission(&self, bytes: usize, leg: Leg) -> u64 {
         let network = &self.wire.network;
         let (from, to) = self.sender_and_receiver(leg);
         network.links.enqueue(from, to, bytes, network.clock.now())
@@ -333,7 +346,7 @@ impl Call {
         let (from, to) = self.sender_and_receiver(Leg::Reply);
         let packet = response.as_ref().ok();
         let bytes = packet.map_or(0, |packet| packet.body.len());
-        network.count(bytes, None);
+        network.count_reply(bytes);
         let Link { lose_replies, late_replies, delay_ns, cut, .. } =
             network.links.read(from, to, Link::clone);
         if cut {
@@ -352,16 +365,16 @@ impl Call {
 
         // Lose or delay the reply at random.
         let delay = if network.chance(lose_replies) {
-            if network.faults.next_loss(from, to, "lose a reply") {
+            if network.faults.try_inject_loss(from, to, "lose a reply") {
                 return self.lose(packet, Leg::Reply, DROPPED);
             }
             self.delay_without_loss(&delay_ns)
         } else {
             network.delay(&delay_ns) + self.extra_reply_delay(late_replies)
         };
-        let delay = delay + self.transmission_time(bytes, Leg::Reply);
-        network
-            .schedule_boxed(delay, self.in_order(Leg::Reply, |call| call.deliver_reply(response)));
+        let delay = delay + self.enqueue_for_transmission(bytes, Leg::Reply);
+        let arrive = self.in_order(Leg::Reply, |call| call.deliver_reply(response));
+        network.schedule_boxed(delay, arrive);
     }
 
     /// Returns the additional delay of a reply, which is 0 unless it is one of the late ones.
@@ -372,7 +385,7 @@ impl Call {
         }
         let delay = network.draw(&late_ns);
         let (from, to) = self.sender_and_receiver(Leg::Reply);
-        if network.faults.next_loss(from, to, "delay a reply") { delay } else { 0 }
+        if network.faults.try_inject_loss(from, to, "delay a reply") { delay } else { 0 }
     }
 
     fn deliver_reply(&self, response: Result<Packet<Vec<u8>>, ServerError>) {
@@ -404,7 +417,7 @@ impl Call {
         let is_reply = leg == Leg::Reply;
 
         // Record a call with a named method as RpcLost, and any other between servers as Lost.
-        if let Some(method) = &self.wire.method {
+        if let Some(method) = &self.wire.traced_method {
             let event = Event::RpcLost {
                 from,
                 to,
@@ -413,8 +426,9 @@ impl Call {
                 why: reason.to_owned(),
             };
             self.wire.network.recorder.record(event, None, packet.and_then(|packet| packet.stamp));
-        } else if let (Some(from), Some(to), Some(Packet { body, .. })) =
-            (from.server(), to.server(), packet)
+        } else if let Some(from) = from.server()
+            && let Some(to) = to.server()
+            && let Some(Packet { body, .. }) = packet
             && !body.is_empty()
         {
             let kind = (self.wire.describe)(body, is_reply);

@@ -140,16 +140,18 @@ impl Nodes {
     /// running. Does nothing if the node is down.
     pub(crate) fn crash(&self, node: Node) {
         let mut states = self.states.borrow_mut();
-        let Some(state) = states.get_mut(&node).filter(|state| state.incarnation.is_alive()) else {
+        let Some(state) = states.get_mut(&node) else { return };
+        if !state.incarnation.is_alive() {
             return;
-        };
+        }
 
         state.incarnation.end();
-        let last = state.recorder.last();
+        let last_record = state.recorder.last();
         state.recorder.close();
         let handlers = std::mem::take(&mut state.handlers);
         let disk = state.disk.clone();
         self.has_dead_tasks.set(true);
+        // End any pause, so that it does not hold up the next incarnation.
         self.executor.resume(node);
 
         // Drop the handlers. Release the states first, because a destructor may access a node.
@@ -165,20 +167,20 @@ impl Nodes {
         if let Some(server_id) = node.server() {
             // The crash happens after everything that the incarnation recorded, so its cause is the
             // last of those records.
-            self.recorder.record(Event::Crash { server_id }, None, last);
+            self.recorder.record(Event::Crash { server_id }, None, last_record);
         }
     }
 
     pub(crate) fn drop_dead_tasks(&self) {
-        if self.has_dead_tasks.take() {
+        if self.has_dead_tasks.get() {
+            self.has_dead_tasks.set(false);
             self.drop_while_down(|| self.executor.drop_dead_tasks());
         }
     }
 
     /// Drops tasks as a node that is down, so that their destructors record and start nothing.
     pub(crate) fn drop_while_down(&self, drop_tasks: impl FnOnce()) {
-        let incarnation = Incarnation::new(Node::Run, 0);
-        incarnation.end();
+        let incarnation = Incarnation::never_started(Node::Run);
         let runtime = Runtime { incarnation, ..self.test_context.runtime.clone() };
         let previous_world =
             tokio::world::enter(Some(Rc::new(TokioNode::new(runtime, self.seed, Rc::default()))));
@@ -230,11 +232,8 @@ impl Nodes {
         if node == Node::Run {
             return self.test_context.runtime.incarnation.clone();
         }
-        self.read(node, |state| state.incarnation.clone()).unwrap_or_else(|| {
-            let dead_incarnation = Incarnation::new(node, 0);
-            dead_incarnation.end();
-            dead_incarnation
-        })
+        self.read(node, |state| state.incarnation.clone())
+            .unwrap_or_else(|| Incarnation::never_started(node))
     }
 
     /// Removes all nodes. Handlers can hold calls that in turn hold the network, so the run's

@@ -41,7 +41,8 @@ impl Panic {
         // Precompiled parts of the standard library can have relative paths.
         let is_library = location.file().starts_with("library/") || !is_user_file(location.file());
         let place = format!("{}:{}", location.file(), location.line());
-        Panic { message, place, backtrace: is_library.then(Backtrace::force_capture) }
+        let backtrace = if is_library { Some(Backtrace::force_capture()) } else { None };
+        Panic { message, place, backtrace }
     }
 
     /// Call this after the turn has ended, because resolving a backtrace takes time.

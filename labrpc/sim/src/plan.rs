@@ -115,7 +115,8 @@ pub(crate) struct FaultCounter {
     fault_count: Cell<u64>,
     loss_count: Cell<u64>,
     /// The group of the last fault, and when it happened.
-    last_group: Cell<Option<(Group, u64)>>,
+    last_group: Cell<Option<Group>>,
+    last_fault_ns: Cell<u64>,
     log: RefCell<FaultLog>,
     /// Whether all further faults and losses are left out.
     pub(crate) has_ended: Cell<bool>,
@@ -129,6 +130,7 @@ impl FaultCounter {
             fault_count: Cell::default(),
             loss_count: Cell::default(),
             last_group: Cell::default(),
+            last_fault_ns: Cell::default(),
             log: RefCell::default(),
             has_ended: Cell::default(),
         }
@@ -144,12 +146,14 @@ impl FaultCounter {
 
     /// Counts a fault. Returns its number, or `None` if the plan leaves it out.
     pub(crate) fn next_fault(&self, group: Option<Group>) -> Option<u64> {
-        // A call of the same group at the same instant continues the last fault.
-        let group = group.map(|group| (group, self.clock.now()));
-        if group.is_none() || self.last_group.get() != group {
+        let now = self.clock.now();
+        let continues_last_fault =
+            group.is_some() && group == self.last_group.get() && now == self.last_fault_ns.get();
+        if !continues_last_fault {
             self.fault_count.set(self.fault_count.get() + 1);
         }
         self.last_group.set(group);
+        self.last_fault_ns.set(now);
 
         let number = self.fault_count.get();
         let is_included = !self.has_ended.get()
@@ -157,13 +161,13 @@ impl FaultCounter {
         if is_included { Some(number) } else { None }
     }
 
-    /// Records a fault that had an effect, as `verb what`. Further calls with the same number
-    /// extend its description.
+    /// Records a fault that had an effect, as `verb description`. Further calls with the same
+    /// number extend its description.
     pub(crate) fn record_fault(&self, number: u64, verb: &str, description: &str) {
         let faults = &mut self.log.borrow_mut().faults;
-        match faults.last_mut().filter(|last| last.number == number) {
-            Some(last) => last.what.push_str(&format!(", {description}")),
-            None => faults.push(Fault {
+        match faults.last_mut() {
+            Some(last) if last.number == number => last.what.push_str(&format!(", {description}")),
+            _ => faults.push(Fault {
                 number,
                 t_ns: self.clock.now(),
                 what: format!("{verb} {description}"),
@@ -172,7 +176,7 @@ impl FaultCounter {
     }
 
     /// Counts and records a loss. Returns false if the plan skips it.
-    pub(crate) fn next_loss(&self, from: Node, to: Node, action: &'static str) -> bool {
+    pub(crate) fn try_inject_loss(&self, from: Node, to: Node, action: &'static str) -> bool {
         let number = self.loss_count.get() + 1;
         self.loss_count.set(number);
         let is_included = !self.has_ended.get()
@@ -185,7 +189,7 @@ impl FaultCounter {
     }
 
     /// Records that a client is starting. Returns false if the plan skips it.
-    pub(crate) fn next_client(&self, number: u32) -> bool {
+    pub(crate) fn try_start_client(&self, number: u32) -> bool {
         let is_included = !self.plan.idle_clients.contains(&number);
         if is_included {
             self.log.borrow_mut().clients.insert(number);
@@ -212,7 +216,8 @@ pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String
     }
 
     let (late_per_mille, late_ns) = &after.late_replies;
-    if *late_per_mille > before.late_replies.0 {
+    let (late_per_mille_before, _) = &before.late_replies;
+    if late_per_mille > late_per_mille_before {
         changes.push(format!("delays {late_per_mille} in 1000 replies by {}", format_ms(late_ns)));
     }
     if after.delay_ns.end() > before.delay_ns.end() {

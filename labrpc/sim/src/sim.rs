@@ -52,6 +52,8 @@ impl Sim {
         printed::start_capture(Some(self.world.fault_recorder.clone()));
         let outcome = self.world.run(Box::pin(main));
         printed::start_capture(None);
+
+        // Close the trace with a RunEnd, even if a watcher has stopped the run.
         let completed = outcome == Outcome::Completed;
         let trace = &self.world.trace;
         trace.reopen();
@@ -87,6 +89,7 @@ impl Sim {
     /// Panics if anything in the world is waiting for a time.
     pub fn advance(&self, duration: Duration) {
         self.world.clock.skip(duration.as_nanos() as u64);
+        // Begin a new turn, because a turn has a fixed time.
         if let Some(node) = crate::turn::current_node() {
             crate::turn::end();
             crate::turn::begin(node, self.world.clock.now());
@@ -128,10 +131,13 @@ impl Sim {
             nodes.drop_dead_tasks();
         }
         let host = nodes.start(node);
-        if let Node::Client(number) = node
-            && !faults.next_client(number)
-        {
-            executor.pause(node);
+
+        // Pause a client that the plan leaves out, so that its tasks do not run.
+        if let Node::Client(number) = node {
+            let is_planned = faults.try_start_client(number);
+            if !is_planned {
+                executor.pause(node);
+            }
         }
         host
     }
@@ -180,7 +186,14 @@ impl Sim {
     ) -> Rc<dyn Wire> {
         let World { nodes, network, .. } = &*self.world;
         let caller = nodes.incarnation(from);
-        Rc::new(SimWire { network: network.clone(), caller, to, service, describe, method: None })
+        Rc::new(SimWire {
+            network: network.clone(),
+            caller,
+            to,
+            service,
+            describe,
+            traced_method: None,
+        })
     }
 
     /// Like [`wire`](Self::wire), for calls of one method. Losses are recorded with its name and
@@ -194,14 +207,14 @@ impl Sim {
     ) -> Rc<dyn Wire> {
         let World { nodes, network, .. } = &*self.world;
         let caller = nodes.incarnation(from);
-        let method = Some(method.into());
+        let traced_method = Some(method.into());
         Rc::new(SimWire {
             network: network.clone(),
             caller,
             to,
             service,
             describe: |_, _| None,
-            method,
+            traced_method,
         })
     }
 

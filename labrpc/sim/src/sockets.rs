@@ -99,7 +99,8 @@ fn wake(waker: &RefCell<Option<Waker>>) {
 }
 
 impl Network {
-    /// Whether this incarnation has ended together with its machine, which is still down.
+    /// Whether this incarnation has ended together with its machine, which is still down. The
+    /// first call after a crash decides at random whether the machine has died too.
     pub(crate) fn is_silent(&self, incarnation: &Incarnation) -> bool {
         if incarnation.is_alive() {
             return false;
@@ -133,8 +134,10 @@ impl Connection {
         let (from, to) = self.link(side);
         let delay_range = network.links.read(from, to, |link| link.delay_ns.clone());
         let delay_ns = network.delay(&delay_range);
-        let requester = if side == Side::Caller { Some((from, "tcp")) } else { None };
-        network.count(bytes.len(), requester);
+        match side {
+            Side::Caller => network.count_request(from, "tcp", bytes.len()),
+            Side::Server => network.count_reply(bytes.len()),
+        }
 
         // Only the first segment in flight has a delivery scheduled. That one schedules the next.
         let mut in_flight = self.sent_by(side).in_flight.borrow_mut();
@@ -155,7 +158,8 @@ impl Connection {
         let retries = direction.retries.get();
 
         // A machine that has died retransmits nothing.
-        if retries > 0 && self.endpoint(side).closes_sockets.get() == Some(false) {
+        let has_machine_died = self.endpoint(side).closes_sockets.get() == Some(false);
+        if retries > 0 && has_machine_died {
             return;
         }
 
@@ -176,15 +180,22 @@ impl Connection {
         let (from, to) = self.link(side);
         let faults = &self.network.faults;
         match self.intercept(side) {
-            Some(Handling::Lose) if faults.next_loss(from, to, "reset a connection") => {
-                self.reset()
+            Some(Handling::Lose) => {
+                let is_planned = faults.try_inject_loss(from, to, "reset a connection");
+                if is_planned {
+                    return self.reset();
+                }
             }
-            Some(Handling::Hold(latch)) if faults.next_loss(from, to, "stall a connection") => {
-                let connection = self.clone();
-                latch.hold(move || connection.deliver_after(side, 0));
+            Some(Handling::Hold(latch)) => {
+                let is_planned = faults.try_inject_loss(from, to, "stall a connection");
+                if is_planned {
+                    let connection = self.clone();
+                    return latch.hold(move || connection.deliver_after(side, 0));
+                }
             }
-            _ => self.receive_due_segments(side),
+            Some(Handling::Repeat(_)) | None => {}
         }
+        self.receive_due_segments(side);
     }
 
     /// Decides whether this side's next segment is lost.
@@ -195,7 +206,7 @@ impl Connection {
             return true;
         }
         let per_mille = network.links.read(from, to, |link| link.lose_requests) / LOSS_DIVISOR;
-        network.chance(per_mille) && network.faults.next_loss(from, to, "lose a segment")
+        network.chance(per_mille) && network.faults.try_inject_loss(from, to, "lose a segment")
     }
 
     /// Now and then, asks the test what to do with this side's next segment.
@@ -205,8 +216,7 @@ impl Connection {
         }
         let (from, to) = self.link(side);
         let kind = MessageType { service: "tcp", method: 0, is_reply: side == Side::Server };
-        let mut interceptor = self.network.interceptor.borrow_mut();
-        interceptor.as_mut()?(&Message { from, to, kind, answers_held: false })
+        self.network.ask_interceptor(&Message { from, to, kind, answers_held: false })
     }
 
     /// Passes the segments that have arrived to the reader.

@@ -8,7 +8,7 @@ use crate::link::MS;
 use crate::network::Network;
 use crate::{sockets, turn};
 use labrpc::LocalBoxFuture;
-use labrpc::schema::Node;
+use labrpc::schema::{Node, Server};
 use labrpc::system::{Arrivals, System};
 use labrpc::tcp::Stream;
 use raftlab_types::sorted::SortedMap;
@@ -28,13 +28,22 @@ const SLOW_JOBS_PER_MILLE: u16 = 100;
 const MAX_SLOW_JOB_NS: u64 = 100 * MS;
 const MAX_JOB_NS: u64 = MS;
 
+/// The port from which every connection comes. It is only reported, so it need not be unique.
+const CALLER_PORT: u16 = 50_000;
+
 /// Passes new connections to a listener, each with its caller's address.
 type Backlog = mpsc::UnboundedSender<(Box<dyn Stream>, SocketAddr)>;
+
+#[derive(Clone)]
+struct Listener {
+    owner: Incarnation,
+    backlog: Backlog,
+}
 
 #[derive(Default)]
 pub(crate) struct Machines {
     /// The last listener at each address.
-    listeners: RefCell<SortedMap<SocketAddr, (Incarnation, Backlog)>>,
+    listeners: RefCell<SortedMap<SocketAddr, Listener>>,
     /// How many seconds each wall clock is ahead.
     pub(crate) clock_offsets: RefCell<SortedMap<Node, i64>>,
 }
@@ -69,7 +78,7 @@ impl SimulatedSystem {
     ) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
         self.wait_until_reachable(caller.node, address).await;
 
-        let Some((server, backlog)) = self.listener(address) else {
+        let Some(Listener { owner: server, backlog }) = self.listener(address) else {
             return Err(ErrorKind::ConnectionRefused.into());
         };
         let local_address = local_address(caller.node);
@@ -85,9 +94,9 @@ impl SimulatedSystem {
         let network = &self.network;
         let mut timeout_ns = SYN_TIMEOUT_NS;
         loop {
-            let to = self.listener(address).map_or(Node::Run, |(server, _)| server.node);
+            // Wait for a round trip. If no node has listened there, use the link to the test.
+            let to = self.listener(address).map_or(Node::Run, |listener| listener.owner.node);
             let delay_ns = network.links.read(caller, to, |link| link.delay_ns.clone());
-            // Wait for a round trip.
             self.wait(2 * network.delay(&delay_ns)).await;
             if !self.is_unreachable(caller, address) {
                 return;
@@ -98,13 +107,13 @@ impl SimulatedSystem {
     }
 
     fn is_unreachable(&self, caller: Node, address: SocketAddr) -> bool {
-        let Some((server, _)) = self.listener(address) else { return false };
+        let Some(Listener { owner: server, .. }) = self.listener(address) else { return false };
         self.network.links.is_cut(caller, server.node)
             || self.network.links.is_cut(server.node, caller)
             || self.network.is_silent(&server)
     }
 
-    fn listener(&self, address: SocketAddr) -> Option<(Incarnation, Backlog)> {
+    fn listener(&self, address: SocketAddr) -> Option<Listener> {
         self.machines.listeners.borrow().get(&address).cloned()
     }
 }
@@ -112,11 +121,11 @@ impl SimulatedSystem {
 /// Returns the address from which a node's connections come.
 fn local_address(node: Node) -> SocketAddr {
     let ip = match node {
-        Node::Server(server) => [10, 0, 0, server.0],
+        Node::Server(Server(number)) => [10, 0, 0, number],
         Node::Client(number) => [10, 1, (number >> 8) as u8, number as u8],
         _ => [10, 2, 0, 1],
     };
-    SocketAddr::from((ip, 50_000))
+    SocketAddr::from((ip, CALLER_PORT))
 }
 
 impl System for SimulatedSystem {
@@ -137,14 +146,14 @@ impl System for SimulatedSystem {
 
     fn listen(&self, address: SocketAddr) -> io::Result<Arrivals> {
         let mut listeners = self.machines.listeners.borrow_mut();
-        if listeners
-            .get(&address)
-            .is_some_and(|(owner, backlog)| owner.is_alive() && !backlog.is_closed())
+        if let Some(listener) = listeners.get(&address)
+            && listener.owner.is_alive()
+            && !listener.backlog.is_closed()
         {
             return Err(ErrorKind::AddrInUse.into());
         }
         let (backlog, arrivals) = mpsc::unbounded_channel();
-        listeners.insert(address, (self.current(), backlog));
+        listeners.insert(address, Listener { owner: self.current(), backlog });
         Ok(arrivals)
     }
 

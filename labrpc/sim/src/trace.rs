@@ -10,8 +10,8 @@ use std::rc::Rc;
 /// Called with each record as it is created. Returns true to stop the run.
 pub(crate) type Watcher = Box<dyn FnMut(&Record) -> bool>;
 
-/// A run that outgrows a short one gets the memory for a long one at once, because each doubling
-/// copies all records.
+/// Once a trace has `SHORT_RUN_RECORDS` records, it reserves memory for `LONG_RUN_RECORDS` more.
+/// Growing step by step would copy all records at each step.
 const SHORT_RUN_RECORDS: usize = 512;
 const LONG_RUN_RECORDS: usize = 16_384;
 
@@ -22,7 +22,7 @@ pub(crate) struct Trace {
     records: RefCell<Vec<Record>>,
     watchers: RefCell<Vec<Watcher>>,
     stopped: Cell<bool>,
-    clocks: Option<RefCell<Clocks>>,
+    vector_clocks: Option<RefCell<VectorClocks>>,
 }
 
 /// The records of a finished run.
@@ -33,14 +33,14 @@ pub struct FinishedTrace {
 }
 
 impl Trace {
-    pub(crate) fn new(clock: Rc<Clock>, keeps_records: bool, clocks: bool) -> Self {
+    pub(crate) fn new(clock: Rc<Clock>, keeps_records: bool, has_vector_clocks: bool) -> Self {
         Trace {
             clock,
             keeps_records,
             records: RefCell::default(),
             watchers: RefCell::default(),
             stopped: Cell::new(false),
-            clocks: clocks.then(RefCell::default),
+            vector_clocks: if has_vector_clocks { Some(RefCell::default()) } else { None },
         }
     }
 
@@ -68,7 +68,8 @@ impl Trace {
 
     /// Returns the records of a stuck run, or `None` if it got stuck while accessing them.
     pub(crate) fn salvage(&self) -> Option<FinishedTrace> {
-        Some(FinishedTrace { records: std::mem::take(&mut *self.records.try_borrow_mut().ok()?) })
+        let mut records = self.records.try_borrow_mut().ok()?;
+        Some(FinishedTrace { records: std::mem::take(&mut *records) })
     }
 
     /// Accepts the closing record, even after a watcher stopped the run.
@@ -86,12 +87,18 @@ impl Sink for Trace {
         if self.stopped() {
             return;
         }
-        if let Some(clocks) = &self.clocks {
-            record.clock = Some(clocks.borrow_mut().tick(record.at, record.cause));
+        if let Some(vector_clocks) = &self.vector_clocks {
+            record.clock = Some(vector_clocks.borrow_mut().tick(record.at, record.cause));
         }
 
         // Show the record to the watchers in order, until one of them stops the run.
-        let should_stop = self.watchers.borrow_mut().iter_mut().any(|watcher| watcher(&record));
+        let mut should_stop = false;
+        for watcher in self.watchers.borrow_mut().iter_mut() {
+            should_stop = watcher(&record);
+            if should_stop {
+                break;
+            }
+        }
         self.stopped.set(should_stop);
 
         let mut records = self.records.borrow_mut();
@@ -111,13 +118,13 @@ type VectorClock = SortedMap<Node, u64>;
 /// Vector clocks, computed in the simplest way: one clock per record. The judge computes them
 /// differently, so the two implementations cross-check each other.
 #[derive(Default)]
-pub(crate) struct Clocks {
+pub(crate) struct VectorClocks {
     /// The clock of each node's last record.
     latest: SortedMap<Node, VectorClock>,
     by_stamp: SortedMap<Node, SortedMap<Stamp, VectorClock>>,
 }
 
-impl Clocks {
+impl VectorClocks {
     /// Returns the clock of a new record.
     pub(crate) fn tick(&mut self, at: Stamp, cause: Option<Stamp>) -> Vec<(Node, u64)> {
         // Advance the node's own counter, and merge in the clock of the cause.

@@ -1,7 +1,7 @@
 //! The world: everything that makes up a simulated run, and the loop that runs it.
 
 use crate::clock::{Action, Clock};
-use crate::executor::{Executor, RunningTask};
+use crate::executor::{Executor, RunningTask, WakeSource};
 use crate::host::RefusedCall;
 use crate::location::{file_and_line, find_location};
 use crate::network::Network;
@@ -287,14 +287,14 @@ impl World {
 
     fn deadlock(&self) -> Abort {
         let tasks = self.executor.tasks_by_node();
-        let waiting: Vec<String> = tasks
-            .iter()
-            .map(|&(node, tasks)| match node {
+        let mut waiting = Vec::new();
+        for &(node, count) in tasks.iter() {
+            waiting.push(match node {
                 Node::Run => "the test".to_owned(),
-                node if tasks == 1 => format!("{node} (1 task)"),
-                node => format!("{node} ({tasks} tasks)"),
-            })
-            .collect();
+                _ if count == 1 => format!("{node} (1 task)"),
+                _ => format!("{node} ({count} tasks)"),
+            });
+        }
         Abort::Deadlock(format!(
             "At {} the run is deadlocked: no timer is set, no message is in transit and no task \
              can run. Still waiting: {}.",
@@ -304,7 +304,7 @@ impl World {
     }
 
     fn livelock(&self) -> Abort {
-        let (node, location) = self.executor.captured_wake_up();
+        let WakeSource { node, location } = self.executor.take_wake_source();
         let subject = node.map_or_else(|| "tasks".to_owned(), |node| format!("tasks of {node}"));
         let location = location.map_or_else(String::new, |location| format!(", at {location}"));
         Abort::Livelock(format!(

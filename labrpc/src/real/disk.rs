@@ -92,6 +92,13 @@ struct Truncation {
     after_durable: u64,
 }
 
+/// What is kept of an `io::Error`, which cannot be cloned.
+#[derive(Debug)]
+struct Failure {
+    kind: io::ErrorKind,
+    message: String,
+}
+
 #[derive(Debug)]
 struct State {
     file: Arc<File>,
@@ -106,8 +113,9 @@ struct State {
     /// Total size of the records without their frames.
     size: u64,
     pending_truncation: Option<Truncation>,
-    /// The kind and the message of the first failure.
-    error: Option<(io::ErrorKind, String)>,
+    /// The first failure, which every later sync and read reports.
+    error: Option<Failure>,
+    /// The frame that is being written. It is reused to avoid an allocation per record.
     buffer: Vec<u8>,
 }
 
@@ -130,14 +138,14 @@ impl FileDisk {
 
         let lock = acquire_lock(&dir)?;
         let counter_path = dir.join("incarnation");
-        let previous = read_counter(&counter_path)?;
-        let state = open_journal(&dir, previous.is_some())?;
-        if previous.is_none() && state.last_written > 0 {
+        let previous_incarnation = read_counter(&counter_path)?;
+        let state = open_journal(&dir, previous_incarnation.is_some())?;
+        if previous_incarnation.is_none() && state.last_written > 0 {
             let problem = "it does not exist, but the journal is not empty".to_owned();
             return Err(OpenError::Damaged { file: counter_path, offset: 0, what: problem });
         }
 
-        let incarnation = previous.unwrap_or(0) + 1;
+        let incarnation = previous_incarnation.unwrap_or(0) + 1;
         replace(&dir, "incarnation", &[format!("{incarnation}\n").as_bytes()])
             .map_err(io_context("write", &counter_path))?;
         Ok(FileDisk {
@@ -256,12 +264,15 @@ impl State {
 
     /// Stores the first failure.
     fn fail(&mut self, error: &io::Error) {
-        self.error.get_or_insert_with(|| (error.kind(), error.to_string()));
+        if self.error.is_none() {
+            self.error = Some(Failure { kind: error.kind(), message: error.to_string() });
+        }
     }
 
-    fn failure(&self) -> io::Result<()> {
+    /// Returns a copy of the first failure, if there was one.
+    fn check_healthy(&self) -> io::Result<()> {
         match &self.error {
-            Some((kind, message)) => Err(io::Error::new(*kind, message.clone())),
+            Some(Failure { kind, message }) => Err(io::Error::new(*kind, message.clone())),
             None => Ok(()),
         }
     }
@@ -281,22 +292,22 @@ impl State {
         }
 
         // Copy the remaining frames to a new journal.
-        let (first, from) = match self.positions.get(drop_count) {
+        let (first_number, first_offset) = match self.positions.get(drop_count) {
             Some(position) => (position.number, position.offset),
             None => (self.last_written + 1, self.end),
         };
         let mut file = self.file.as_ref();
         let mut rest = Vec::new();
-        file.seek(SeekFrom::Start(from))?;
+        file.seek(SeekFrom::Start(first_offset))?;
         file.read_to_end(&mut rest)?;
-        replace(dir, "journal", &[&journal::encode_header(first), &rest])?;
+        replace(dir, "journal", &[&journal::encode_header(first_number), &rest])?;
         self.file = Arc::new(open_for_append(&dir.join("journal"))?);
 
         // Update the positions, because the frames have moved to the front.
         for position in self.positions.drain(..drop_count) {
             self.size -= u64::from(position.length);
         }
-        let shift = from - journal::HEADER_BYTES as u64;
+        let shift = first_offset - journal::HEADER_BYTES as u64;
         for position in &mut self.positions {
             position.offset -= shift;
         }
@@ -322,12 +333,10 @@ impl Disk for FileDisk {
     /// Requires a tokio runtime, because it runs on a blocking thread.
     fn sync(&self) -> LocalBoxFuture<'static, io::Result<()>> {
         let inner = self.inner.clone();
-        let (up_to, file) = {
-            let state = inner.state.borrow();
-            (state.last_written, state.file.clone())
-        };
+        let up_to = inner.state.borrow().last_written;
+        let file = inner.state.borrow().file.clone();
         Box::pin(async move {
-            inner.state.borrow().failure()?;
+            inner.state.borrow().check_healthy()?;
             let sync_result = tokio::task::spawn_blocking(move || file.sync_data()).await;
             let state = &mut *inner.state.borrow_mut();
             let mut result = sync_result.unwrap_or_else(|error| Err(io::Error::other(error)));
@@ -339,13 +348,13 @@ impl Disk for FileDisk {
                 state.fail(error);
             }
             // A write may have failed in the meantime.
-            state.failure()
+            state.check_healthy()
         })
     }
 
     fn read(&self) -> io::Result<Vec<(u64, Vec<u8>)>> {
         let state = self.inner.state.borrow();
-        state.failure()?;
+        state.check_healthy()?;
         let bytes = fs::read(self.inner.dir.join("journal"))?;
         let mut records = Vec::new();
         for position in &state.positions {

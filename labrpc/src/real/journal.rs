@@ -135,27 +135,29 @@ pub(super) fn scan(bytes: &[u8]) -> Result<Scan, Damage> {
     // Read frames as long as they are complete and numbered consecutively.
     let mut positions = Vec::new();
     let mut offset = HEADER_BYTES;
-    let mut next = first;
-    while let Some(frame) = complete_frame(bytes, offset, |frame| frame.number == next) {
+    let mut next_number = first;
+    while let Some(frame) = complete_frame(bytes, offset, |frame| frame.number == next_number) {
         positions.push(RecordPosition {
-            number: next,
+            number: next_number,
             offset: offset as u64,
             length: frame.length,
         });
         offset += FRAME_HEADER_BYTES + frame.length as usize;
-        next += 1;
+        next_number += 1;
     }
 
-    // Search the rest of the file for proof that record `next` was durable. Other complete frames
-    // are not damage, because a disk can reorder writes.
-    let max_number = next + (bytes.len() - offset) as u64;
-    let proves_durability =
-        |frame: &Frame| next < frame.number && frame.number <= max_number && next <= frame.durable;
+    // Search the rest of the file for proof that the missing record was durable. Other complete
+    // frames are not damage, because a disk can reorder writes.
+    // No record in the rest can have a higher number than this, because each takes some bytes.
+    let max_number = next_number + (bytes.len() - offset) as u64;
+    let proves_durability = |frame: &Frame| {
+        next_number < frame.number && frame.number <= max_number && next_number <= frame.durable
+    };
     for later_offset in offset + 1..bytes.len() {
         if let Some(Frame { number, .. }) = complete_frame(bytes, later_offset, proves_durability) {
             let problem = format!(
-                "record {next} is damaged, even though it was durable when record {number} was \
-                 written"
+                "record {next_number} is damaged, even though it was durable when record \
+                 {number} was written"
             );
             return Err(Damage { offset: offset as u64, problem });
         }

@@ -97,7 +97,7 @@ struct PendingCall<'a, Resp> {
     shared: &'a Shared<Resp>,
     socket: Rc<Socket<Resp>>,
     /// The socket's number of replies when the call was sent.
-    replies: u64,
+    replies_before: u64,
     sent_at: Instant,
 }
 
@@ -106,7 +106,7 @@ impl<Resp> PendingCall<'_, Resp> {
     /// partition. If no reply at all has arrived while this call was waiting, later calls use a new
     /// socket. Calls in flight keep the old one.
     fn abandon_socket_if_silent(&self) {
-        if self.socket.replies.get() == self.replies && !self.socket.dispatch.is_finished() {
+        if self.socket.replies.get() == self.replies_before && !self.socket.dispatch.is_finished() {
             self.shared.abandon_socket(&self.socket);
         }
     }
@@ -114,7 +114,8 @@ impl<Resp> PendingCall<'_, Resp> {
 
 impl<Resp> Drop for PendingCall<'_, Resp> {
     fn drop(&mut self) {
-        // A caller with a shorter timeout of its own never reaches the connection's.
+        // Check for a silent socket here too. A caller with a shorter timeout than the
+        // connection's drops the call before `send` would check.
         if self.sent_at.elapsed() >= MAX_SILENCE {
             self.abandon_socket_if_silent();
         }
@@ -178,7 +179,7 @@ where
             let socket = self.socket().await.map_err(|error| RpcError::Send(Box::new(error)))?;
             let call = PendingCall {
                 shared: &self.shared,
-                replies: socket.replies.get(),
+                replies_before: socket.replies.get(),
                 socket,
                 sent_at: Instant::now(),
             };
@@ -204,7 +205,7 @@ where
 
     /// Returns the open connection, or opens a new one.
     async fn socket(&self) -> Result<Rc<Socket<Resp>>, Unreachable> {
-        let attempt = match &*self.shared.state() {
+        let attempt = match &*self.shared.refresh_state() {
             State::Open(socket) => return Ok(socket.clone()),
             State::Backoff { cause, .. } => return Err(cause.clone()),
             State::Connecting(attempt) => Some(attempt.clone()),
@@ -232,7 +233,7 @@ where
 impl<Resp> Shared<Resp> {
     /// Returns the current state, after checking whether the socket has failed or the backoff has
     /// elapsed.
-    fn state(&self) -> Ref<'_, State<Resp>> {
+    fn refresh_state(&self) -> Ref<'_, State<Resp>> {
         let mut state = self.state.borrow_mut();
         if let State::Open(socket) = &*state
             && socket.dispatch.is_finished()
@@ -298,17 +299,18 @@ async fn connect<Resp: DeserializeOwned + 'static>(
     connector: Rc<dyn Connector>,
 ) -> Result<Rc<Socket<Resp>>, Unreachable> {
     let connecting = connector.open(address.clone());
-    let timeout_error = || Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
+    let result = match timeout(options.connect_timeout, connecting).await {
+        Ok(result) => result,
+        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out")),
+    };
     let stream =
-        timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| timeout_error());
-    let stream =
-        stream.map_err(|error| Unreachable { address: address.clone(), why: Arc::new(error) })?;
+        result.map_err(|error| Unreachable { address: address.clone(), why: Arc::new(error) })?;
 
     let calls = Rc::new(Exchange::new(options.max_frame_bytes, options.max_in_flight));
     let exchange = calls.clone();
     let dispatch = spawn_local(async move {
         let error = exchange.run(stream).await;
-        // In-flight calls are notified that the connection has failed.
+        // Only log the error, because `run` has already failed the calls in flight.
         tracing::debug!(%address, %error, "the connection failed");
     });
     Ok(Rc::new(Socket { calls, dispatch, opened_at: Instant::now(), replies: Cell::new(0) }))

@@ -84,7 +84,7 @@ pub(super) fn encode_reply<T: Serialize>(
         }
         Err(error) => error,
     };
-    let index = ERROR_KINDS.iter().position(|index| *index == error.kind);
+    let index = ERROR_KINDS.iter().position(|kind| *kind == error.kind);
     // Any number outside the table stands for `Other`.
     let kind = index.and_then(|index| u8::try_from(index).ok()).unwrap_or(u8::MAX);
     // An error message always fits.

@@ -183,14 +183,15 @@ pub(super) fn encode_frame<T: Serialize>(
 
     // Check the length first, because exceeding it also makes serialization fail.
     let length = out.len() - start - HEADER_BYTES;
-    let error = match (serialized, u32::try_from(length)) {
-        _ if length > limit => EncodeError::TooLarge { limit },
-        (Err(error), _) => error.into(),
-        (Ok(()), Err(_)) => EncodeError::LengthOverflow,
-        (Ok(()), Ok(length)) => {
-            out[start..start + HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
-            return Ok(());
-        }
+    let error = if length > limit {
+        EncodeError::TooLarge { limit }
+    } else if let Err(error) = serialized {
+        error.into()
+    } else if let Ok(length) = u32::try_from(length) {
+        out[start..start + HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
+        return Ok(());
+    } else {
+        EncodeError::LengthOverflow
     };
     out.truncate(start);
     Err(error)

@@ -158,16 +158,15 @@ pub fn serve_streams(
     listener: Listener,
     serve: impl Fn(Box<dyn Stream>, SocketAddr) -> LocalBoxFuture<'static, io::Result<()>> + 'static,
 ) -> Server {
-    let (None, Some(system)) = (&listener.socket, system::simulated()) else {
-        return serve_sockets(listener, move |socket, peer| serve(Box::new(socket), peer));
-    };
-    let mut arrivals =
-        system.listen(listener.address).expect("the address was free when it was bound");
-    start(
-        listener.address,
-        async move || arrivals.recv().await.ok_or(ErrorKind::NotConnected.into()),
-        serve,
-    )
+    if listener.socket.is_none()
+        && let Some(system) = system::simulated()
+    {
+        let mut arrivals =
+            system.listen(listener.address).expect("the address was free when it was bound");
+        let accept_next = async move || arrivals.recv().await.ok_or(ErrorKind::NotConnected.into());
+        return start(listener.address, accept_next, serve);
+    }
+    serve_sockets(listener, move |socket, peer| serve(Box::new(socket), peer))
 }
 
 /// Like [`serve_streams`], for a function that needs the sockets of the operating system.
@@ -266,7 +265,7 @@ where
     let mut frames = Frames::new(stream, max_frame_bytes);
     let mut handlers = FuturesUnordered::new();
     let mut outbox = Outbox::new(max_frame_bytes);
-    let result = poll_fn(|cx| {
+    let serve_peer = poll_fn(|cx| {
         // Start a handler for each request, unless the peer is not reading its replies.
         while frames.unwritten() <= outbox.max_unwritten {
             match frames.poll_message(cx) {
@@ -296,18 +295,18 @@ where
         // Go on if that has made room, but let other tasks run first. Otherwise the handlers are
         // paused, and the peer is disconnected if that lasts too long.
         if frames.unwritten() <= outbox.max_unwritten {
-            outbox.pause = None;
+            outbox.pause_timer = None;
             if was_full {
                 cx.waker().wake_by_ref();
             }
         } else if !handlers.is_empty() {
-            let pause = outbox.pause.get_or_insert_with(|| Box::pin(sleep(MAX_PAUSE)));
-            ready!(pause.as_mut().poll(cx));
+            let pause_timer = outbox.pause_timer.get_or_insert_with(|| Box::pin(sleep(MAX_PAUSE)));
+            ready!(pause_timer.as_mut().poll(cx));
             return Poll::Ready(Err(ErrorKind::TimedOut.into()));
         }
         Poll::Pending
     });
-    let result = result.await;
+    let result = serve_peer.await;
 
     // Close the stream, and let the handlers finish. Yield in between, because many may have been
     // paused.
@@ -325,9 +324,9 @@ struct Outbox {
     is_due: bool,
     /// Ends the wait of delayed replies. It keeps running when they are sent early, so that most
     /// delayed replies need no timer of their own.
-    delay: Option<Pin<Box<Sleep>>>,
+    delay_timer: Option<Pin<Box<Sleep>>>,
     /// Runs while the handlers are paused; see [`MAX_PAUSE`].
-    pause: Option<Pin<Box<Sleep>>>,
+    pause_timer: Option<Pin<Box<Sleep>>>,
     max_frame_bytes: usize,
     max_unwritten: usize,
 }
@@ -337,8 +336,8 @@ impl Outbox {
         Outbox {
             replies: Vec::new(),
             is_due: false,
-            delay: None,
-            pause: None,
+            delay_timer: None,
+            pause_timer: None,
             max_frame_bytes,
             max_unwritten: max_frame_bytes.min(MAX_UNWRITTEN_BYTES),
         }
@@ -360,13 +359,13 @@ impl Outbox {
     /// Passes all replies to the stream if one is due, their delay has ended, or the outbox is
     /// full.
     fn release(&mut self, frames: &mut Frames, cx: &mut Context<'_>) {
-        if !self.is_due && !self.replies.is_empty() && self.delay.is_none() {
-            self.delay = Some(Box::pin(sleep(MAX_REPLY_DELAY)));
+        if !self.is_due && !self.replies.is_empty() && self.delay_timer.is_none() {
+            self.delay_timer = Some(Box::pin(sleep(MAX_REPLY_DELAY)));
         }
-        if let Some(delay) = &mut self.delay {
-            let has_ended = delay.as_mut().poll(cx).is_ready();
+        if let Some(delay_timer) = &mut self.delay_timer {
+            let has_ended = delay_timer.as_mut().poll(cx).is_ready();
             if has_ended {
-                self.delay = None;
+                self.delay_timer = None;
                 self.is_due = true;
             }
         }

@@ -28,7 +28,8 @@ where
     F: Future + 'static,
     F::Output: 'static,
 {
-    let future = ORIGIN.scope(ORIGIN.try_get().ok().flatten(), future);
+    let inherited_origin = ORIGIN.try_get().ok().flatten();
+    let future = ORIGIN.scope(inherited_origin, future);
     match current_node() {
         Some(node) => handle::spawn_on(&*node, future),
         None => JoinHandle::real(real::task::spawn_local(future)),

@@ -135,6 +135,7 @@ impl Budget {
 
 /// Polls a task once with a new budget.
 pub fn with_budget<T>(poll: impl FnOnce() -> T) -> T {
+    // The first call returns a result, so there is no second one that would find `poll` gone.
     let mut poll = Some(poll);
     with_budgets(|| poll.take().map(|poll| poll()))
 }

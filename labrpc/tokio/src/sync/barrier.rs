@@ -7,8 +7,9 @@ use std::sync::{Mutex, PoisonError};
 #[derive(Debug)]
 pub struct Barrier {
     state: Mutex<State>,
-    wait: watch::Receiver<usize>,
-    n: usize,
+    /// The last generation that was released. Each time the barrier fills up is a generation.
+    released: watch::Receiver<usize>,
+    task_count: usize,
 }
 
 #[derive(Debug)]
@@ -21,11 +22,11 @@ struct State {
 impl Barrier {
     /// Creates a barrier for `n` tasks; 0 counts as 1.
     pub fn new(n: usize) -> Barrier {
-        let (release_sender, wait) = watch::channel(0);
+        let (release_sender, released) = watch::channel(0);
         Barrier {
             state: Mutex::new(State { release_sender, arrived: 0, generation: 1 }),
-            wait,
-            n: n.max(1),
+            released,
+            task_count: n.max(1),
         }
     }
 
@@ -33,9 +34,9 @@ impl Barrier {
     /// that is dropped while waiting still counts.
     pub async fn wait(&self) -> BarrierWaitResult {
         let Some(generation) = self.arrive() else { return BarrierWaitResult(true) };
-        let mut wait = self.wait.clone();
-        // The sender lives as long as the barrier.
-        let _ = wait.wait_for(|opened| *opened >= generation).await;
+        let mut released = self.released.clone();
+        // This cannot fail, because the sender lives as long as the barrier.
+        let _ = released.wait_for(|released| *released >= generation).await;
         BarrierWaitResult(false)
     }
 
@@ -45,7 +46,7 @@ impl Barrier {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let generation = state.generation;
         state.arrived += 1;
-        if state.arrived < self.n {
+        if state.arrived < self.task_count {
             return Some(generation);
         }
         state.release_sender.send_replace(generation);

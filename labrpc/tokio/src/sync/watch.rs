@@ -48,7 +48,8 @@ impl Drop for Notifier {
 impl<T> Sender<T> {
     /// Creates a channel without receivers.
     pub fn new(init: T) -> Sender<T> {
-        channel(init).0
+        let (sender, _receiver) = channel(init);
+        sender
     }
 
     /// Sets the value and notifies every receiver.
@@ -138,7 +139,8 @@ impl<T> Clone for Receiver<T> {
     }
 }
 
-/// Runs one of tokio's waits, but lets `notifier` wake the task.
+/// Runs one of tokio's waits, but polls it without a waker, so that only `notifier` wakes the task.
+/// Unlike tokio's channel, `notifier` wakes tasks in the order in which they began to wait.
 async fn wait_in_order<T>(notifier: &Notify, wait: impl Future<Output = T>) -> T {
     let mut wait = pin!(unconstrained(wait));
     loop {

@@ -21,27 +21,26 @@ const START_OFFSET: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 pub struct Instant(Duration);
 
 /// Returns the real instant that corresponds to [`START_OFFSET`].
-fn start_instant() -> std::time::Instant {
+fn real_start() -> std::time::Instant {
     static START: OnceLock<std::time::Instant> = OnceLock::new();
     *START.get_or_init(|| real::time::Instant::now().into_std())
 }
 
-/// Returns the same moment as read from the system clock and from ours. In a simulation, this is
-/// the start of the run. It is stored per thread, because a process-wide value could belong to
-/// another run, and because unprotected threads read a real clock.
-fn clock_pair() -> (std::time::Instant, Duration) {
+/// Returns what the system clock shows at [`START_OFFSET`]. In a simulation, this is the start of
+/// the run. It is stored per thread, because a process-wide value could belong to another run, and
+/// because unprotected threads read a real clock.
+fn system_start() -> std::time::Instant {
     thread_local! {
         static START: OnceCell<std::time::Instant> = const { OnceCell::new() };
     }
-    let start_before = |elapsed: Duration| {
-        let now = std::time::Instant::now();
-        now.checked_sub(elapsed).unwrap_or(now)
-    };
-    let system = match current_node() {
-        Some(node) => START.with(|moment| *moment.get_or_init(|| start_before(node.now()))),
-        None => start_instant(),
-    };
-    (system, START_OFFSET)
+    let Some(node) = current_node() else { return real_start() };
+    START.with(|start| {
+        *start.get_or_init(|| {
+            let elapsed = node.now();
+            let now = std::time::Instant::now();
+            now.checked_sub(elapsed).unwrap_or(now)
+        })
+    })
 }
 
 impl Instant {
@@ -51,7 +50,7 @@ impl Instant {
             Some(node) => Instant(START_OFFSET.saturating_add(node.now())),
             None => {
                 // Initialize the start time first, so that it is not later than now.
-                start_instant();
+                real_start();
                 Instant::from_std(real::time::Instant::now().into_std())
             }
         }
@@ -65,15 +64,15 @@ impl Instant {
     /// Converts this instant to a real tokio instant. Anything before the process's first clock
     /// reading maps to an instant in the past.
     pub(super) fn into_real(self) -> real::time::Instant {
-        real::time::Instant::from_std(start_instant() + self.since_start().min(FAR_FUTURE))
+        real::time::Instant::from_std(real_start() + self.since_start().min(FAR_FUTURE))
     }
 
     /// Converts from a `std::time::Instant`.
     pub fn from_std(std: std::time::Instant) -> Instant {
-        let (system, offset) = clock_pair();
-        Instant(match std.checked_duration_since(system) {
-            Some(after) => offset.saturating_add(after),
-            None => offset.saturating_sub(system - std),
+        let start = system_start();
+        Instant(match std.checked_duration_since(start) {
+            Some(after) => START_OFFSET.saturating_add(after),
+            None => START_OFFSET.saturating_sub(start - std),
         })
     }
 
@@ -82,10 +81,10 @@ impl Instant {
     /// # Panics
     /// Panics if the system clock cannot represent this instant.
     pub fn into_std(self) -> std::time::Instant {
-        let (system, offset) = clock_pair();
-        match self.0.checked_sub(offset) {
-            Some(after) => system + after,
-            None => system - (offset - self.0),
+        let start = system_start();
+        match self.0.checked_sub(START_OFFSET) {
+            Some(after) => start + after,
+            None => start - (START_OFFSET - self.0),
         }
     }
 
@@ -111,8 +110,9 @@ impl Instant {
 
     /// Adds a duration. Returns `None` if the result cannot be represented.
     pub fn checked_add(&self, duration: Duration) -> Option<Instant> {
+        let sum = self.0.checked_add(duration)?;
         // The system's instants have signed seconds.
-        self.0.checked_add(duration).filter(|sum| i64::try_from(sum.as_secs()).is_ok()).map(Instant)
+        if sum.as_secs() > i64::MAX as u64 { None } else { Some(Instant(sum)) }
     }
 
     /// Subtracts a duration. Returns `None` if the result cannot be represented.
