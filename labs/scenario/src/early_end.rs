@@ -9,6 +9,7 @@
 
 use crate::guard;
 use crate::scenario::{Ending, Expectation, unmet};
+use crate::text::Row;
 use labrpc_sim::Abort;
 use std::cell::RefCell;
 
@@ -62,6 +63,7 @@ pub fn end_run(ending: Ending) -> ! {
 
 /// Returns the ending for a breach. `sentence` says what happened, and `expected` what should have.
 pub fn breach(sentence: String, expected: &str, quotes: &[Quote]) -> Ending {
+    // An expectation has no field for quotes, so they go in that for a script's line.
     let lines: Vec<String> =
         quotes.iter().map(|Quote { label, text }| format!("{label}\t{text}")).collect();
     let line = Some(lines.join("\n").into());
@@ -69,7 +71,7 @@ pub fn breach(sentence: String, expected: &str, quotes: &[Quote]) -> Ending {
 }
 
 /// Returns the rows that quote the exchange, if this is a [`breach`].
-pub(crate) fn quotes(expectation: &Expectation) -> Option<Vec<(&'static str, String)>> {
+pub(crate) fn quotes(expectation: &Expectation) -> Option<Vec<Row>> {
     if expectation.source != PROTOCOL {
         return None;
     }
@@ -78,7 +80,7 @@ pub(crate) fn quotes(expectation: &Expectation) -> Option<Vec<(&'static str, Str
     let mut rows = Vec::new();
     for (label, text) in lines.lines().filter_map(|line| line.split_once('\t')) {
         let label = QUOTE_LABELS.into_iter().find(|known| *known == label).unwrap_or_default();
-        rows.push((label, text.to_owned()));
+        rows.push(Row::new(label, text));
     }
     Some(rows)
 }

@@ -12,7 +12,7 @@ use tracecheck::story::{Story, shard_of_failure};
 use tracecheck::{ColumnOptions, Witness, columns_of_run};
 use tracecheck_schema::{Event, Node, Record, Shard, Stamp, Trace};
 
-/// Maximum number of lines in the table, so that a report has_column_for on one screen.
+/// Maximum number of lines in the table, so that a report fits on one screen.
 pub(crate) const MAX_LINES: usize = 22;
 /// Number of context rows in addition to the witnesses.
 const CONTEXT_ROWS: usize = 6;
@@ -70,9 +70,9 @@ pub(crate) fn render(run: &Run, focus: &Focus, width: usize, max_lines: usize) -
     let is_witness =
         |index: &usize| witnesses.iter().any(|witness| witness.at == run.records[*index].at);
     while text.lines().count() > max_lines
-        && let Some(first) = selected.iter().copied().find(|index| !is_witness(index))
+        && let Some(earliest) = selected.iter().copied().find(|index| !is_witness(index))
     {
-        selected.remove(&first);
+        selected.remove(&earliest);
         text = draw(run, &selected, &witnesses, width);
     }
     text
@@ -123,7 +123,11 @@ fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
     let causes = witness_indexes.values().filter_map(|index| records[*index].cause);
     let mut selected: BTreeSet<usize> = positions(records, causes).values().copied().collect();
     selected.extend(positions(records, witnesses.iter().map(|witness| witness.at)).values());
-    selected.extend(restarts(records, &witness_indexes));
+    for (at, &index) in &witness_indexes {
+        if let Some(Restart { crash, start }) = next_restart(records, at.node, index) {
+            selected.extend([crash, start]);
+        }
+    }
 
     // Add the preceding rows of each witness's node, starting with the last witness, which matters
     // most. A witness without a note is context that the rule has chosen.
@@ -145,26 +149,22 @@ fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
     selected
 }
 
-/// Returns the first restart after each witness in a user's protocol, with its crash. Many bugs
-/// need one.
-fn restarts(records: &[Record], witnesses: &BTreeMap<Stamp, usize>) -> Vec<usize> {
-    let mut rows = Vec::new();
-    for (at, &index) in witnesses {
-        if let Some((crash, start)) = next_restart(records, at.node, index) {
-            rows.extend([crash, start]);
-        }
-    }
-    rows
+/// The positions of a server's crash and of the start that follows it.
+struct Restart {
+    crash: usize,
+    start: usize,
 }
 
-/// Returns the positions of a node's crash and of its first start at or after `from`.
-fn next_restart(records: &[Record], node: Node, from: usize) -> Option<(usize, usize)> {
+/// Returns a node's first restart at or after position `from`. Only the nodes of a user's protocol
+/// record `NodeStart`.
+fn next_restart(records: &[Record], node: Node, from: usize) -> Option<Restart> {
     let offset = records[from..]
         .iter()
         .position(|record| record.at.node == node && matches!(record.event, Event::NodeStart {}))?;
     let start = from + offset;
-    let crash = Event::Crash { server_id: node.server()? };
-    Some((records[..start].iter().rposition(|record| record.event == crash)?, start))
+    let crash_event = Event::Crash { server_id: node.server()? };
+    let crash = records[..start].iter().rposition(|record| record.event == crash_event)?;
+    Some(Restart { crash, start })
 }
 
 /// Returns the last role changes, log changes and client requests on the witnesses' servers, or on
@@ -185,7 +185,8 @@ fn last_changes(run: &Run, witnesses: &[Witness]) -> Option<Selection> {
     let mut relevant_witnesses = Vec::new();
     for witness in witnesses {
         let index = witness_indexes.get(&witness.at).copied();
-        // A read changes no state, so nothing else would show it.
+        // Omit a witness that is merely its server's last record. Keep it in a run with scripted
+        // servers, or if it is a read, which changes no state and would not be shown otherwise.
         let is_read =
             index.is_some_and(|index| matches!(records[index].event, Event::ReadPoint { .. }));
         if run.header.scripted.is_empty() && is_last_of_node(records, witness.at) && !is_read {

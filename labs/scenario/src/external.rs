@@ -68,7 +68,7 @@ pub enum Sample {
 pub fn command() -> Option<&'static str> {
     static COMMAND: LazyLock<String> =
         LazyLock::new(|| std::env::var(COMMAND_VAR).unwrap_or_default());
-    Some(COMMAND.as_str()).filter(|command| !command.trim().is_empty())
+    if COMMAND.trim().is_empty() { None } else { Some(COMMAND.as_str()) }
 }
 
 /// Returns the sample for this process's runs.

@@ -11,7 +11,7 @@ pub(crate) fn from_failure(failure: &Failure) -> String {
         (CauseKind::Undecided, Some(rule), _) => format!("{rule} undecided"),
         (CauseKind::Missed, Some(rule), _) => format!("{rule} not exercised"),
         (CauseKind::Panic, _, Some(location)) => format!("panic at {location}"),
-        // Function names may contain numbers.
+        // Do not mask this sentence, because function names may contain numbers.
         (CauseKind::NotImplemented, ..) => failure.message().to_owned(),
         _ => from_message(failure.message()),
     }
@@ -21,22 +21,21 @@ pub(crate) fn from_failure(failure: &Failure) -> String {
 /// list of servers.
 pub(crate) fn from_message(message: &str) -> String {
     let masked = mask_numbers(message);
-    let mut out: Vec<&str> = Vec::new();
+    let mut words: Vec<&str> = Vec::new();
     for word in masked.split(' ') {
+        // If this ID continues a list, let it replace the previous one and the separator.
         if is_id(word) {
-            let is_in_list = match &out[..] {
-                [.., first, "and"] => is_id(first),
-                [.., first] => is_id(first) && first.ends_with(','),
-                [] => false,
-            };
-            if is_in_list {
-                let last = if out.last() == Some(&"and") { out.len() - 2 } else { out.len() - 1 };
-                out.truncate(last);
+            match words[..] {
+                [.., previous, "and"] if is_id(previous) => words.truncate(words.len() - 2),
+                [.., previous] if is_id(previous) && previous.ends_with(',') => {
+                    words.pop();
+                }
+                _ => {}
             }
         }
-        out.push(word);
+        words.push(word);
     }
-    out.join(" ")
+    words.join(" ")
 }
 
 /// Returns whether a word of a masked sentence names a server or a client.

@@ -19,13 +19,16 @@ impl CommandLine {
     /// Parses this program's arguments. Exits on `--help` or invalid arguments.
     pub(crate) fn parse() -> CommandLine {
         let mut words = std::env::args_os();
-        let mut options: Vec<OsString> = words.next().into_iter().collect();
+        // The first word is the program's name, which the parser of the options expects too.
+        let mut options: Vec<OsString> = words.by_ref().take(1).collect();
         let mut filters = Vec::new();
         while let Some(word) = words.next() {
             let text = word.to_string_lossy().into_owned();
             if OPTIONS_WITH_VALUE.contains(&text.as_str()) {
                 options.push(word);
-                options.extend(words.next());
+                if let Some(value) = words.next() {
+                    options.push(value);
+                }
             } else if text == "--no-capture" {
                 // libtest also accepts both spellings.
                 options.push("--nocapture".into());
@@ -36,6 +39,7 @@ impl CommandLine {
             }
         }
 
+        // Translate the former names of renamed tests.
         let mut options = Arguments::from_iter(options);
         for name in filters.iter_mut().chain(&mut options.skip) {
             *name = crate::current_name(name).to_owned();
@@ -45,22 +49,27 @@ impl CommandLine {
 
     /// Returns the filters that select none of these tests.
     pub(crate) fn unmatched_filters(&self, names: &[&str]) -> Vec<&str> {
-        let is_unmatched = |filter: &&str| {
-            !self.options.list && !names.iter().any(|name| self.matches(name, filter))
-        };
-        self.filters.iter().map(String::as_str).filter(is_unmatched).collect()
+        // With `--list`, no tests run, so an empty selection cannot be mistaken for a pass.
+        if self.options.list {
+            return Vec::new();
+        }
+        let filters = self.filters.iter().map(String::as_str);
+        filters.filter(|filter| !names.iter().any(|name| self.matches(name, filter))).collect()
     }
 
     /// Returns arguments that select the same tests, by skipping each of the others.
     pub(crate) fn to_arguments(&self, names: &[&str]) -> Arguments {
-        let is_skipped = |name: &&&str| {
-            let matches_any =
-                |filters: &[String]| filters.iter().any(|filter| self.matches(name, filter));
-            matches_any(&self.options.skip)
-                || !self.filters.is_empty() && !matches_any(&self.filters)
-        };
-        let skip = names.iter().filter(is_skipped).map(|name| (*name).to_owned()).collect();
+        let skipped = names.iter().filter(|name| !self.selects(name));
+        let skip = skipped.map(|name| (*name).to_owned()).collect();
         Arguments { skip, exact: true, ..self.options.clone() }
+    }
+
+    /// Returns whether the filters and `--skip` let this test run.
+    fn selects(&self, name: &str) -> bool {
+        if self.options.skip.iter().any(|filter| self.matches(name, filter)) {
+            return false;
+        }
+        self.filters.is_empty() || self.filters.iter().any(|filter| self.matches(name, filter))
     }
 
     fn matches(&self, name: &str, filter: &str) -> bool {

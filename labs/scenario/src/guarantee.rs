@@ -7,6 +7,7 @@ use crate::{guard, text};
 use labrpc_interpose::Guarantee;
 use std::sync::OnceLock;
 
+/// Returns what is controlled in this process, as a line of machine-mode output.
 pub(crate) fn line() -> &'static GuaranteeLine {
     static LINE: OnceLock<GuaranteeLine> = OnceLock::new();
     LINE.get_or_init(|| match guard::is_protection_enabled() {
@@ -22,7 +23,8 @@ pub(crate) fn line() -> &'static GuaranteeLine {
 
 /// Describes the missing protection. Returns `None` if the protection is complete.
 pub(crate) fn missing_protection() -> Option<&'static str> {
-    Some(line()).filter(|line| !line.protected).map(|line| line.sentence.as_str())
+    let guarantee = line();
+    if guarantee.protected { None } else { Some(&guarantee.sentence) }
 }
 
 fn to_line(guarantee: Guarantee) -> GuaranteeLine {

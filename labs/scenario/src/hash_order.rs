@@ -15,6 +15,7 @@ use std::path::Path;
 const STUDENT_FILES: &str = "labs/student-files.toml";
 /// The maximum number of lines to report.
 const MAX_LINES: usize = 8;
+/// Each hashed collection, with its ordered counterpart.
 const REPLACEMENTS: [(&str, &str); 2] = [("HashMap", "BTreeMap"), ("HashSet", "BTreeSet")];
 
 /// Explains the lines that [`replacements`] returns.
@@ -29,6 +30,8 @@ pub(crate) fn replacements() -> Vec<String> {
     if guarantee::line().hash_order {
         return Vec::new();
     }
+
+    // Search each student's file once. The manifest has their paths in quotes.
     let current_dir = std::env::current_dir().unwrap_or_default();
     let Some(root) = current_dir.ancestors().find(|folder| folder.join(STUDENT_FILES).is_file())
     else {
@@ -43,8 +46,10 @@ pub(crate) fn replacements() -> Vec<String> {
             lines.extend(replacements_in(root, file));
         }
     }
+
     if lines.len() > MAX_LINES {
-        let omitted = lines.drain(MAX_LINES..).count();
+        let omitted = lines.len() - MAX_LINES;
+        lines.truncate(MAX_LINES);
         lines.push(format!("and {omitted} more"));
     }
     lines
@@ -55,12 +60,12 @@ fn replacements_in(root: &Path, file: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for (number, line) in (1..).zip(String::from_utf8_lossy(&source).lines()) {
         let code = line.split("//").next().unwrap_or(line);
-        for (old, new) in REPLACEMENTS {
-            if code
-                .split(|character: char| !character.is_alphanumeric() && character != '_')
-                .any(|word| word == old)
-            {
-                lines.push(format!("{file}:{number}: replace {old} with {new}"));
+        let identifiers: Vec<&str> = code
+            .split(|character: char| !character.is_alphanumeric() && character != '_')
+            .collect();
+        for (hashed, ordered) in REPLACEMENTS {
+            if identifiers.contains(&hashed) {
+                lines.push(format!("{file}:{number}: replace {hashed} with {ordered}"));
             }
         }
     }

@@ -6,7 +6,7 @@
 
 use crate::line::CauseKind;
 use crate::scenario::{Ending, Expectation, Run, Scenario};
-use crate::text::{seconds, section, with_citation};
+use crate::text::{Row, seconds, section, with_citation};
 use crate::{early_end, thread_errors};
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
@@ -17,8 +17,9 @@ use tracecheck_schema::{Action, KitEvent, Node};
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) kind: CauseKind,
-    /// The rows of the report, each a label and a sentence. The first one says what happened.
-    pub(crate) lines: Vec<(&'static str, String)>,
+    /// The rows of the report. The first is the [`message`](Failure::message), and the second, if
+    /// there is one, the [`explanation`](Failure::explanation).
+    pub(crate) rows: Vec<Row>,
     pub(crate) focus: Focus,
     /// The rule that was violated, left undecided or not exercised.
     pub(crate) rule: Option<&'static str>,
@@ -44,13 +45,23 @@ pub(crate) enum Focus {
 }
 
 impl Failure {
-    fn new(kind: CauseKind, lines: Vec<(&'static str, String)>, focus: Focus) -> Failure {
-        Failure { kind, lines, focus, rule: None, loses_data: false, fields: None }
+    fn new(kind: CauseKind, rows: Vec<Row>, focus: Focus) -> Failure {
+        Failure { kind, rows, focus, rule: None, loses_data: false, fields: None }
     }
 
     /// Returns the sentence that says what happened.
     pub(crate) fn message(&self) -> &str {
-        self.lines.first().map_or("", |(_, message)| message)
+        self.rows.first().map_or("", |row| &row.text)
+    }
+
+    /// Returns the text that follows the message. Usually it says what should have happened.
+    pub(crate) fn explanation(&self) -> Option<&str> {
+        self.rows.get(1).map(|row| row.text.as_str())
+    }
+
+    /// Returns the text of the first row with this label.
+    pub(crate) fn row(&self, label: &str) -> Option<&str> {
+        self.rows.iter().find(|row| row.label == label).map(|row| row.text.as_str())
     }
 
     /// Returns the records that show the failure, if it is of a kind that has any.
@@ -65,10 +76,7 @@ impl Failure {
 
     /// Returns the source location if this failure is a panic.
     pub(crate) fn location(&self) -> Option<&str> {
-        self.lines
-            .iter()
-            .find(|(label, _)| *label == "location")
-            .map(|(_, location)| location.as_str())
+        self.row("location")
     }
 
     /// Returns the failure for a run that passed but behaved differently when it was repeated with
@@ -77,8 +85,8 @@ impl Failure {
         let message = "The run passed, but a second run with the same seed behaved differently.";
         let expected = "The same seed should always give the same run. Otherwise a failure cannot \
                         be replayed.";
-        let lines = vec![("happened", message.to_owned()), ("should", expected.to_owned())];
-        Failure::new(CauseKind::NotReproducible, lines, Focus::Nothing)
+        let rows = vec![Row::new("happened", message), Row::new("should", expected)];
+        Failure::new(CauseKind::NotReproducible, rows, Focus::Nothing)
     }
 }
 
@@ -117,9 +125,9 @@ fn from_unanswered_request(run: &Run) -> Option<Failure> {
         let expected = "It should answer every request with an `Effect::Reply` in the step in \
                         which the request arrives, even to refuse it. The kit holds the reply \
                         back until the writes before it are on disk.";
-        let lines = vec![("happened", message), ("should", expected.to_owned())];
+        let rows = vec![Row::new("happened", message), Row::new("should", expected)];
         let witness = Witness { at: record.at, note: "no reply".to_owned() };
-        Some(Failure::new(CauseKind::Expectation, lines, Focus::Witnesses(vec![witness])))
+        Some(Failure::new(CauseKind::Expectation, rows, Focus::Witnesses(vec![witness])))
     })
 }
 
@@ -131,10 +139,11 @@ fn from_ending(scenario: &Scenario, run: &Run) -> Option<Failure> {
         Ending::Expectation(expectation) => from_expectation(expectation),
         Ending::Aborted(abort) => from_abort(abort),
         Ending::Stuck(stuck) => {
-            let lines = vec![("happened", stuck.message()), ("instead", stuck.remedy().to_owned())];
+            let rows =
+                vec![Row::new("happened", stuck.message()), Row::new("instead", stuck.remedy())];
             Failure::new(
                 CauseKind::Stuck,
-                lines,
+                rows,
                 Focus::LastEvents(stuck.turn.map(|(node, _)| node)),
             )
         }
@@ -143,48 +152,36 @@ fn from_ending(scenario: &Scenario, run: &Run) -> Option<Failure> {
 }
 
 fn from_expectation(expectation: &Expectation) -> Failure {
-    let expected = &expectation.expected;
+    let Expectation { sentence, source, expected, witnesses, line, loses_data } = expectation;
+    let mut rows = vec![Row::new("happened", sentence)];
+
+    // If an external core has violated its protocol, quote the exchange instead of showing events.
     if let Some(quotes) = early_end::quotes(expectation) {
-        let mut lines = vec![("happened", expectation.sentence.clone())];
-        lines.extend(quotes);
-        lines.push(("should", expected.clone()));
-        let failure = Failure::new(CauseKind::Expectation, lines, Focus::Nothing);
-        return Failure { loses_data: expectation.loses_data, ..failure };
+        rows.extend(quotes);
+        rows.push(Row::new("should", expected));
+        let failure = Failure::new(CauseKind::Expectation, rows, Focus::Nothing);
+        return Failure { loses_data: *loses_data, ..failure };
     }
 
-    // Some expectations say what should have happened; others state a fact that makes the outcome
-    // wrong.
+    // Choose the label from the wording. Some expectations say what should have happened; others
+    // state a fact that makes the outcome wrong.
     let is_requirement = ["should ", "must ", "had to ", "At most ", "At least "]
         .iter()
         .any(|word| expected.contains(word));
-    let mut lines = vec![
-        ("happened", expectation.sentence.clone()),
-        (
-            if is_requirement { "should" } else { "but" },
-            with_citation(expected, &expectation.source),
-        ),
-    ];
-    lines.extend(expectation.line.as_ref().map(|line| ("script", line.to_string())));
-    let failure = Failure::new(
-        CauseKind::Expectation,
-        lines,
-        Focus::LastChanges(expectation.witnesses.clone()),
-    );
-    Failure { loses_data: expectation.loses_data, ..failure }
+    let label = if is_requirement { "should" } else { "but" };
+    rows.push(Row::new(label, with_citation(expected, source)));
+    if let Some(script_line) = line {
+        rows.push(Row::new("script", script_line.to_string()));
+    }
+    let failure = Failure::new(CauseKind::Expectation, rows, Focus::LastChanges(witnesses.clone()));
+    Failure { loses_data: *loses_data, ..failure }
 }
 
 fn from_abort(abort: &Abort) -> Failure {
-    let failure = |kind, label, message: &str, expected: &str, focus| {
-        Failure::new(
-            kind,
-            vec![(label, message.to_owned()), ("should", expected.to_owned())],
-            focus,
-        )
-    };
     match abort {
         Abort::NotImplemented(stub) => {
-            let lines = vec![("missing", format!("{} ({})", stub.what, stub.place))];
-            Failure::new(CauseKind::NotImplemented, lines, Focus::Nothing)
+            let rows = vec![Row::new("missing", format!("{} ({})", stub.what, stub.place))];
+            Failure::new(CauseKind::NotImplemented, rows, Focus::Nothing)
         }
         Abort::Panic { node, t_ns, message, place: location } => {
             from_panic(*node, *t_ns, message, location)
@@ -195,22 +192,19 @@ fn from_abort(abort: &Abort) -> Failure {
         Abort::Deadlock(message) => {
             let expected =
                 "At least one server should always have a running timer or a message in flight.";
-            failure(CauseKind::Deadlock, "deadlock", message, expected, Focus::LastEvents(None))
+            let rows = vec![Row::new("deadlock", message), Row::new("should", expected)];
+            Failure::new(CauseKind::Deadlock, rows, Focus::LastEvents(None))
         }
         Abort::Livelock(message) => {
             let expected = "Every iteration of a loop should wait for a message or a timer.";
-            failure(CauseKind::Livelock, "endless", message, expected, Focus::LastEvents(None))
+            let rows = vec![Row::new("endless", message), Row::new("should", expected)];
+            Failure::new(CauseKind::Livelock, rows, Focus::LastEvents(None))
         }
         Abort::TimeUp(message) => {
             let expected = "Every request should either get a response or time out.";
-            // The last events would only be heartbeats.
-            failure(
-                CauseKind::TimeUp,
-                "timed out",
-                message,
-                expected,
-                Focus::LastChanges(Vec::new()),
-            )
+            let rows = vec![Row::new("timed out", message), Row::new("should", expected)];
+            // Show the last changes, because the last events would only be heartbeats.
+            Failure::new(CauseKind::TimeUp, rows, Focus::LastChanges(Vec::new()))
         }
     }
 }
@@ -220,40 +214,35 @@ const BORROW_ADVICE: &str = "The location is the second borrow of a `RefCell`. T
 
 fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
     let time = seconds(t_ns);
-    // A script drives its cores directly, outside of any node.
-    let culprit = Some(node).filter(|node| *node != Node::Run);
+    // Blame no node for a panic in a script, which drives its cores directly.
+    let culprit = if node == Node::Run { None } else { Some(node) };
+    let focus = Focus::LastEvents(culprit);
+
     // The driver panics with this message if it cannot carry out a core's effects. Omit the
     // location, which would point into the kit.
-    let invalid_output = message
-        .strip_prefix("the core of ")
-        .and_then(|rest| rest.split_once(" returned invalid output: "));
-    let lines = match invalid_output {
-        Some((_, problem)) => vec![(
-            "invalid",
-            format!("Your Raft core requested an invalid action: {problem} ({node} at {time})."),
-        )],
-        None => {
-            let (context, on_server) = match culprit {
-                Some(node) => (format!("{node} at {time}"), format!(" on {node}")),
-                None => (format!("at {time}"), String::new()),
-            };
-            let caption = format!(
-                "These are the last events{on_server} before the panic. A step of a Raft core that \
-                 panics records none."
-            );
-            let mut lines = vec![
-                ("panicked", format!("{context}: {message}")),
-                ("location", location.to_owned()),
-            ];
-            if message.contains("already borrowed") || message.contains("already mutably borrowed")
-            {
-                lines.push(("maybe", BORROW_ADVICE.to_owned()));
-            }
-            lines.push(("before", caption));
-            lines
-        }
+    if let Some(rest) = message.strip_prefix("the core of ")
+        && let Some((_, problem)) = rest.split_once(" returned invalid output: ")
+    {
+        let text =
+            format!("Your Raft core requested an invalid action: {problem} ({node} at {time}).");
+        return Failure::new(CauseKind::Panic, vec![Row::new("invalid", text)], focus);
+    }
+
+    let (context, on_server) = match culprit {
+        Some(node) => (format!("{node} at {time}"), format!(" on {node}")),
+        None => (format!("at {time}"), String::new()),
     };
-    Failure::new(CauseKind::Panic, lines, Focus::LastEvents(culprit))
+    let mut rows =
+        vec![Row::new("panicked", format!("{context}: {message}")), Row::new("location", location)];
+    if message.contains("already borrowed") || message.contains("already mutably borrowed") {
+        rows.push(Row::new("maybe", BORROW_ADVICE));
+    }
+    let caption = format!(
+        "These are the last events{on_server} before the panic. A step of a Raft core that panics \
+         records none."
+    );
+    rows.push(Row::new("before", caption));
+    Failure::new(CauseKind::Panic, rows, focus)
 }
 
 fn from_lost_process(turn: Option<Turn>, description: &str) -> Failure {
@@ -262,29 +251,31 @@ fn from_lost_process(turn: Option<Turn>, description: &str) -> Failure {
     let expected = "In this mode, each node runs in a separate process, which should always \
                     respond and report what happened. Infinite loops are stopped and reported, so \
                     only code that bypasses the kit can cause this.";
-    let lines = vec![("happened", message), ("should", expected.to_owned())];
-    Failure::new(CauseKind::Stuck, lines, Focus::LastEvents(Some(node)))
+    let rows = vec![Row::new("happened", message), Row::new("should", expected)];
+    Failure::new(CauseKind::Stuck, rows, Focus::LastEvents(Some(node)))
 }
 
 fn from_misuse(node: Node, t_ns: u64, misuse: Misuse, location: Option<&str>) -> Failure {
     let (description, remedy) = thread_errors::describe_misuse(misuse);
     let location = location.map_or_else(String::new, |location| format!(" ({location})"));
     let message = format!("At {}, {node} {description}{location}.", seconds(t_ns));
-    let lines = vec![("happened", message), ("instead", remedy.to_owned())];
-    Failure::new(CauseKind::Misused, lines, Focus::LastEvents(Some(node)))
+    let rows = vec![Row::new("happened", message), Row::new("instead", remedy)];
+    Failure::new(CauseKind::Misused, rows, Focus::LastEvents(Some(node)))
 }
 
 fn from_violation(violation: &Violation) -> Failure {
     let rule = violation.rule;
-    let mut lines = vec![("happened", violation.sentence.clone())];
+    let mut rows = vec![Row::new("happened", &violation.sentence)];
     // A rule without a source is a project's own. Its text is a hint, and not a requirement.
     let label = if rule.source.is_empty() { "hint" } else { "should" };
-    lines.extend(violation.expected.clone().map(|expected| (label, expected)));
+    if let Some(expected) = &violation.expected {
+        rows.push(Row::new(label, expected));
+    }
     let source =
         if rule.source.is_empty() { String::new() } else { format!(" ({})", section(rule.source)) };
-    lines.push(("rule", format!("{}{source}: {}", rule.id, rule.sentence)));
+    rows.push(Row::new("rule", format!("{}{source}: {}", rule.id, rule.sentence)));
     let failure =
-        Failure::new(CauseKind::Rule, lines, Focus::Witnesses(violation.witnesses.clone()));
+        Failure::new(CauseKind::Rule, rows, Focus::Witnesses(violation.witnesses.clone()));
     Failure { rule: Some(rule.id), loses_data: violation.loses_data, ..failure }
 }
 
@@ -301,15 +292,16 @@ fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     }
     if let Some((id, reason)) = undecided {
         let expected = "A run passes only if every rule could be checked.";
-        let lines = vec![("undecided", format!("{id}: {reason}")), ("should", expected.to_owned())];
+        let rows =
+            vec![Row::new("undecided", format!("{id}: {reason}")), Row::new("should", expected)];
         return Some(Failure {
             rule: Some(id),
-            ..Failure::new(CauseKind::Undecided, lines, Focus::Nothing)
+            ..Failure::new(CauseKind::Undecided, rows, Focus::Nothing)
         });
     }
-    for id in scenario.rules {
+
+    if let Some(id) = scenario.rules.iter().find(|id| !is_exercised(run, id)) {
         let message = match run.verdicts.get(id) {
-            _ if is_exercised(run, id) => continue,
             Some(_) => describe_unexercised(id, run),
             None => format!(
                 "This scenario must exercise {id}, but there is no such rule. This is a bug in the \
@@ -318,10 +310,10 @@ fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
         };
         let reason = "A run that never triggers a rule does not show that your code obeys it. Does \
                       your code reach this step at all?";
-        let lines = vec![("missed", message), ("why", reason.to_owned())];
+        let rows = vec![Row::new("missed", message), Row::new("why", reason)];
         return Some(Failure {
             rule: Some(id),
-            ..Failure::new(CauseKind::Missed, lines, Focus::Nothing)
+            ..Failure::new(CauseKind::Missed, rows, Focus::Nothing)
         });
     }
     None
@@ -344,6 +336,7 @@ fn describe_unexercised(id: &str, run: &Run) -> String {
         .collect();
     let detail = match missing_events.as_slice() {
         [] => {
+            // A project's own rule lists no events, so quote its explanation instead.
             let custom_rule = run
                 .verdicts
                 .iter()

@@ -30,10 +30,10 @@ pub struct LastProgram {
 /// Returns an error if the file cannot be written.
 pub fn save(directory: &Path, root: &Path, package: &Path, program: &Path) -> io::Result<()> {
     // Relative paths stay correct if the workspace is copied or renamed.
-    let Some(package) = package.strip_prefix(root).ok().filter(|package| is_lab(root, package))
-    else {
+    let Ok(package) = package.strip_prefix(root) else { return Ok(()) };
+    if !is_lab(root, package) {
         return Ok(());
-    };
+    }
     let last = LastProgram {
         package: package.to_owned(),
         path: program.strip_prefix(root).unwrap_or(program).to_owned(),
@@ -66,10 +66,13 @@ pub fn load_all(directory: &Path, root: &Path) -> Vec<LastProgram> {
 /// because students' code can write them, and an instructor's command starts the program that they
 /// name.
 fn is_lab(root: &Path, package: &Path) -> bool {
-    let is_in_place = package.parent().is_some_and(|parent| {
+    // The package must be directly in the workspace, or among the projects.
+    let has_valid_parent = package.parent().is_some_and(|parent| {
         parent.as_os_str().is_empty() || parent == Path::new(crate::PROJECTS_DIR)
     });
-    is_in_place && package.file_name().is_some() && root.join(package).join(MAIN_FILE).is_file()
+    has_valid_parent
+        && package.file_name().is_some()
+        && root.join(package).join(MAIN_FILE).is_file()
 }
 
 /// Records the running program, if Cargo has said which package it belongs to.

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Default number of seeds per scenario.
 pub const SEEDS: u64 = 10;
@@ -38,8 +38,8 @@ pub struct LastResult {
 /// modification time is unknown.
 pub fn built_ms(program: &Path) -> u64 {
     let modified = program.metadata().and_then(|file| file.modified());
-    let age = modified.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    age.map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX))
+    let since_epoch = modified.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    since_epoch.map_or(0, to_ms)
 }
 
 /// Returns the time up to which a run of this test program reflects the student's edits. That is
@@ -48,8 +48,11 @@ pub fn tested_ms(program: &Path) -> u64 {
     if crate::external::command().is_none() {
         return built_ms(program);
     }
-    let age = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
+    to_ms(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+fn to_ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// A [`LastResult`] with the cause of its failure, which decides what the failure costs.

@@ -153,7 +153,7 @@ pub struct ExplorationProgress {
     pub depth: u32,
     /// Number of frontier states, whose successors have not been explored yet.
     pub open: u64,
-    /// Number of distinct single-server states.
+    /// Number of distinct states of a single server (not the number of servers).
     pub servers: u64,
     /// Number of distinct messages.
     pub messages: u64,
@@ -182,7 +182,7 @@ pub struct ExploredLine {
     pub name: String,
     /// The bounds that differ from the defaults.
     pub bounds: String,
-    /// All bounds with their values and meanings.
+    /// Every bound by its key, with its value and a description of what it limits.
     pub numbers: BTreeMap<String, (u64, String)>,
     /// The final progress statistics.
     pub reached: ExplorationProgress,
@@ -192,7 +192,7 @@ pub struct ExploredLine {
     /// undetected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfinished: Option<String>,
-    /// The violated property, its source, and what happened.
+    /// If a property is violated: its name, its source, and what happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broken: Option<String>,
     /// The path of the counterexample script.

@@ -6,6 +6,7 @@
 //! ordinary result.
 
 use crate::judged_run::{TracePolicy, run_and_judge};
+use crate::last_result::SEEDS;
 use crate::line::{Line, Listed, RunLine, RunVerdict};
 use crate::output::{print, write_line};
 use crate::planted_violation::plant_and_judge;
@@ -107,7 +108,8 @@ fn parse_options(
     scenarios: &[Scenario],
     arguments: &[String],
 ) -> anyhow::Result<(Vec<Scenario>, Options)> {
-    // Finding the default directory starts Cargo, which takes longer than most runs.
+    // Look up the default trace directory only if no option overrides it below. The lookup starts
+    // Cargo, which takes longer than most runs.
     let has_trace_option = arguments
         .iter()
         .any(|option| ["--no-traces", "--trace-dir", "--trace-file"].contains(&option.as_str()));
@@ -118,7 +120,7 @@ fn parse_options(
     };
     let mut options = Options {
         names: Vec::new(),
-        seeds: Seeds::UpTo(10),
+        seeds: Seeds::UpTo(SEEDS),
         jobs: 1,
         traces,
         timings: false,
@@ -131,11 +133,16 @@ fn parse_options(
 
     let mut rest = arguments.iter();
     while let Some(option) = rest.next() {
-        if set_flag(option, &mut options) {
-            continue;
+        match option.as_str() {
+            "--timings" => options.timings = true,
+            "--until-failure" => options.until_failure = true,
+            "--no-hash" => options.hashes = false,
+            "--no-traces" => options.traces = TracePolicy::None,
+            _ => {
+                let value = rest.next().with_context(|| format!("{option} needs a value"))?;
+                set_option(option, value, &mut options)?;
+            }
         }
-        let value = rest.next().with_context(|| format!("{option} needs a value"))?;
-        set_option(option, value, &mut options)?;
     }
 
     let selected = select(scenarios, &options.names)?;
@@ -196,18 +203,6 @@ fn parse_positive(option: &str, value: &str) -> anyhow::Result<u64> {
     }
 }
 
-/// Sets an option that takes no value. Returns false if the option is unknown.
-fn set_flag(option: &str, options: &mut Options) -> bool {
-    match option {
-        "--timings" => options.timings = true,
-        "--until-failure" => options.until_failure = true,
-        "--no-hash" => options.hashes = false,
-        "--no-traces" => options.traces = TracePolicy::None,
-        _ => return false,
-    }
-    true
-}
-
 /// Shrinks the selected run.
 fn shrink_one(scenarios: &[Scenario], options: &Options) -> anyhow::Result<()> {
     let ([scenario], Seeds::Only(seed)) = (scenarios, options.seeds) else {
@@ -230,22 +225,19 @@ fn shrink_one(scenarios: &[Scenario], options: &Options) -> anyhow::Result<()> {
 
 /// Parses a half-open range of seeds, such as `20..30`.
 fn parse_seed_range(text: &str) -> anyhow::Result<Seeds> {
-    let parsed =
-        text.split_once("..").and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
-    let (from, to) = parsed.filter(|(from, to)| from < to).with_context(|| {
-        format!(
-            "invalid value for --seed-range: `{text}`; expected a range of seeds, for example \
-             20..30"
-        )
-    })?;
-    Ok(Seeds::Range(from, to))
+    if let Some((start, end)) = text.split_once("..")
+        && let (Ok(start), Ok(end)) = (start.parse(), end.parse())
+        && start < end
+    {
+        return Ok(Seeds::Range { start, end });
+    }
+    bail!("invalid value for --seed-range: `{text}`; expected a range of seeds, for example 20..30")
 }
 
 /// One run to execute.
 #[derive(Clone, Copy)]
 struct Task {
-    /// The index of the scenario.
-    index: usize,
+    scenario_index: usize,
     seed: u64,
 }
 
@@ -259,8 +251,9 @@ struct Runner<'a> {
 
 impl Runner<'_> {
     /// Returns whether `--until-failure` omits this task, because a lower seed has failed.
-    fn is_skipped(&self, Task { index, seed }: Task) -> bool {
-        self.options.until_failure && seed > self.first_failures[index].load(Ordering::Relaxed)
+    fn is_skipped(&self, Task { scenario_index, seed }: Task) -> bool {
+        self.options.until_failure
+            && seed > self.first_failures[scenario_index].load(Ordering::Relaxed)
     }
 
     /// Returns the result of a task, or `None` if it is skipped.
@@ -270,10 +263,10 @@ impl Runner<'_> {
         }
         let options = self.options;
         let line = thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), || {
-            run_line(&self.scenarios[task.index], task.seed, options)
+            run_line(&self.scenarios[task.scenario_index], task.seed, options)
         });
         if line.verdict != RunVerdict::Pass {
-            self.first_failures[task.index].fetch_min(task.seed, Ordering::Relaxed);
+            self.first_failures[task.scenario_index].fetch_min(task.seed, Ordering::Relaxed);
         }
         Some(line)
     }
@@ -283,8 +276,9 @@ impl Runner<'_> {
 /// ones are printed.
 fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
     let mut tasks = Vec::new();
-    for (index, scenario) in scenarios.iter().enumerate() {
-        tasks.extend(options.seeds.for_scenario(scenario).map(|seed| Task { index, seed }));
+    for (scenario_index, scenario) in scenarios.iter().enumerate() {
+        tasks
+            .extend(options.seeds.for_scenario(scenario).map(|seed| Task { scenario_index, seed }));
     }
     let first_failures = scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
     let runner = Runner { scenarios, options, first_failures };

@@ -7,14 +7,14 @@
 use crate::line::Line;
 use crate::output::print;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 /// Placeholder for a value that has not changed. Scripts never contain this character.
 const UNCHANGED: &str = "\u{1}";
 
-/// The number of steps to skip before states are reported.
+/// The number of steps to skip before states are reported. By default, all are skipped.
 static FIRST_STEP: AtomicUsize = AtomicUsize::new(usize::MAX);
 /// The last reported state.
 static LAST_STATE: Mutex<Value> = Mutex::new(Value::Null);
@@ -42,18 +42,22 @@ pub fn moment<T: Serialize>(steps: usize, line: usize, state: impl FnOnce() -> T
 /// Returns `after` with all unchanged values replaced by [`UNCHANGED`].
 fn diff(before: &Value, after: &Value) -> Value {
     match (before, after) {
-        // Small values are shorter than the placeholder.
+        // Always keep small values, which are usually shorter than the placeholder in JSON.
         (_, Value::Null | Value::Bool(_) | Value::Number(_)) => after.clone(),
         _ if before == after => UNCHANGED.into(),
         (Value::Object(old), Value::Object(new)) => {
-            let diff_field = |(name, value): (&String, &Value)| {
-                (name.clone(), diff(old.get(name).unwrap_or(&Value::Null), value))
-            };
-            Value::Object(new.iter().map(diff_field).collect())
+            let mut fields = Map::new();
+            for (name, value) in new {
+                fields.insert(name.clone(), diff(old.get(name).unwrap_or(&Value::Null), value));
+            }
+            Value::Object(fields)
         }
         (Value::Array(old), Value::Array(new)) => {
-            let old = old.iter().chain(std::iter::repeat(&Value::Null));
-            Value::Array(new.iter().zip(old).map(|(new, old)| diff(old, new)).collect())
+            let mut items = Vec::with_capacity(new.len());
+            for (index, value) in new.iter().enumerate() {
+                items.push(diff(old.get(index).unwrap_or(&Value::Null), value));
+            }
+            Value::Array(items)
         }
         _ => after.clone(),
     }

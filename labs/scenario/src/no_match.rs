@@ -22,8 +22,8 @@ pub(crate) fn explain(filter: &str) -> Option<NoMatch> {
     let package = manifest_dir.file_name()?.to_string_lossy();
     let part = filter.split('_').next().unwrap_or(filter);
     let owners = packages_with_part(manifest_dir.parent()?, filter);
-    let other = owners.iter().find(|owner| **owner != package);
-    let message = match other {
+    let other_owner = owners.iter().find(|owner| **owner != package);
+    let message = match other_owner {
         Some(other) => format!(
             "no test of `{package}` matches `{filter}`: {part} is in the package `{other}`.\n\
              Run: cargo test -p {other} {filter}"
@@ -43,10 +43,8 @@ pub(crate) fn explain(filter: &str) -> Option<NoMatch> {
     // It is an error only if cargo was told to test this package, but not the one with the part.
     let selected = selected_packages();
     let is_selected = |name: &str| selected.iter().any(|selected| selected == name);
-    Some(NoMatch {
-        message,
-        is_error: is_selected(&package) && !other.is_some_and(|other| is_selected(other)),
-    })
+    let is_owner_selected = other_owner.is_some_and(|owner| is_selected(owner));
+    Some(NoMatch { message, is_error: is_selected(&package) && !is_owner_selected })
 }
 
 /// Returns the packages that the command line of cargo selects. Cargo does not tell a test program,
@@ -57,6 +55,8 @@ fn selected_packages() -> Vec<String> {
     #[cfg(not(unix))]
     let command = std::io::Result::Ok(Vec::new());
     let command = String::from_utf8_lossy(&command.unwrap_or_default()).into_owned();
+
+    // The words are separated by NUL bytes. Those after `--` are for the test program.
     let mut words = command.split('\0').take_while(|word| *word != "--");
     let mut packages = Vec::new();
     while let Some(word) = words.next() {
@@ -64,7 +64,9 @@ fn selected_packages() -> Vec<String> {
             "-p" | "--package" => words.next(),
             _ => word.strip_prefix("--package=").or(word.strip_prefix("-p")),
         };
-        packages.extend(package.map(str::to_owned));
+        if let Some(package) = package {
+            packages.push(package.to_owned());
+        }
     }
     packages
 }

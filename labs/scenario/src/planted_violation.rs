@@ -18,17 +18,25 @@ const RULE: &str = "E6";
 /// The seed of the copied run.
 const SEED: u64 = 0;
 
+/// A run that has been changed to violate [`RULE`].
+struct Planted<'a> {
+    scenario: &'a Scenario,
+    run: Run,
+    /// What was changed.
+    description: String,
+}
+
+struct Election {
+    /// The position of its `CoordElected` record.
+    index: usize,
+    leader: Server,
+    term: Term,
+}
+
 /// Plants a violation in the run of the first scenario that passes and contains an election.
 pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedLine> {
-    let candidate = scenarios.iter().find_map(|scenario| {
-        let run = run::run(scenario, SEED).ok()?;
-        if judge::failure(scenario, &run).is_some() {
-            return None;
-        }
-        let (run, description) = plant(run)?;
-        Some((scenario, run, description))
-    });
-    let (scenario, run, description) = candidate.with_context(|| {
+    let planted = scenarios.iter().find_map(plant);
+    let Planted { scenario, run, description } = planted.with_context(|| {
         format!(
             "no scenario passes with seed {SEED} and elects a leader, so there is no run in which \
              to plant a violation"
@@ -60,27 +68,32 @@ pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedL
     })
 }
 
-/// Makes a second server the coordinator right after the first is elected. Also returns a
-/// description of the change.
-fn plant(mut run: Run) -> Option<(Run, String)> {
-    let (index, first, term) = first_election(&run.records)?;
+/// Runs a scenario, and makes a second server the coordinator right after the first is elected.
+/// Returns `None` if the run fails, elects nobody, or has no second voter.
+fn plant(scenario: &Scenario) -> Option<Planted<'_>> {
+    let mut run = run::run(scenario, SEED).ok()?;
+    if judge::failure(scenario, &run).is_some() {
+        return None;
+    }
+    let Election { index, leader, term } = first_election(&run.records)?;
     let before = &run.records[..=index];
-    let second = choose_rival(before, &run.header.voters, first, term)?;
+    let rival = choose_rival(before, &run.header.voters, leader, term)?;
 
-    let record = second_election(before, second, run.records[index].t_ns, term)?;
+    let record = second_election(before, rival, run.records[index].t_ns, term)?;
     let stamp = record.at;
     run.records.insert(index + 1, record);
     renumber(&mut run.records, index + 1, stamp);
-    let message = format!(
-        "{second} was also made coordinator of term {term}, right after {first} was elected"
+    let description = format!(
+        "{rival} was also made coordinator of term {term}, right after {leader} was elected"
     );
-    Some((run, message))
+    Some(Planted { scenario, run, description })
 }
 
-/// Returns the position, the winner and the term of the first election.
-fn first_election(records: &[Record]) -> Option<(usize, Server, Term)> {
+fn first_election(records: &[Record]) -> Option<Election> {
     records.iter().enumerate().find_map(|(index, record)| match record.event {
-        Event::CoordElected { server_id, term } => Some((index, server_id, term)),
+        Event::CoordElected { server_id, term } => {
+            Some(Election { index, leader: server_id, term })
+        }
         _ => None,
     })
 }

@@ -10,7 +10,8 @@ use std::path::Path;
 use tracecheck::answers::Inquiry;
 use tracecheck_schema::Op;
 
-/// A shorter run may not be meant to have an election.
+/// Minimum length of a run for a missing leader to be diagnosed. A shorter run may not be meant to
+/// have an election.
 const MIN_TIME_TO_ELECT_NS: u64 = 1_000_000_000;
 
 /// A diagnosis, as a row of a report.
@@ -35,9 +36,9 @@ impl Diagnosis {
 
 /// Returns a diagnosis if the failure is that something did not happen. Violations of the kit's
 /// rules, panics and scripts need none, because they already point at the step that is wrong.
-pub(crate) fn answer(run: &Run, failure: &Failure) -> Option<Diagnosis> {
+pub(crate) fn diagnose(run: &Run, failure: &Failure) -> Option<Diagnosis> {
     let is_about_absence = match failure.kind {
-        CauseKind::Expectation => failure.lines.iter().all(|(label, _)| *label != "script"),
+        CauseKind::Expectation => failure.row("script").is_none(),
         CauseKind::Rule => failure.rule.and_then(tracecheck::rule).is_none(),
         CauseKind::TimeUp | CauseKind::Deadlock | CauseKind::Missed | CauseKind::Undecided => true,
         _ => false,
@@ -57,7 +58,7 @@ pub(crate) fn answer(run: &Run, failure: &Failure) -> Option<Diagnosis> {
 
     // Find the first operation ID, such as `c2/7`, in the text of the failure.
     let is_separator = |character: char| !character.is_alphanumeric() && character != '/';
-    let words = failure.lines.iter().flat_map(|(_, text)| text.split(is_separator));
+    let words = failure.rows.iter().flat_map(|row| row.text.split(is_separator));
     let mut ids = words.filter(|word| word.contains('/'));
     let op = ids.find_map(|id| inquiry.operations().find(|op| op.to_string() == id))?;
     let text = format!("{op}: {}", inquiry.operation(op)?.conclusion);

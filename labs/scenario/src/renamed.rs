@@ -5,10 +5,12 @@
 /// is.
 pub fn current_name(name: &str) -> &str {
     // After its header, each line of the file has a former name and the current one.
-    let mut pairs =
-        include_str!("renamed.txt").lines().skip(1).filter_map(|line| line.split_once(' '));
-    let renamed = pairs.find(|(former_name, current)| {
-        *former_name == name || (former_name.starts_with(name) && !current.starts_with(name))
-    });
-    renamed.map_or(name, |(_, current)| current)
+    for line in include_str!("renamed.txt").lines().skip(1) {
+        let Some((former, current)) = line.split_once(' ') else { continue };
+        let is_only_former_prefix = former.starts_with(name) && !current.starts_with(name);
+        if former == name || is_only_former_prefix {
+            return current;
+        }
+    }
+    name
 }

@@ -10,7 +10,7 @@ use crate::judge::Failure;
 use crate::line::CauseKind;
 use crate::questions::{self, Diagnosis};
 use crate::scenario::{Run, Scenario};
-use crate::text::{shell_word, with_citation};
+use crate::text::{Row, shell_word, with_citation};
 use crate::{event_table, external, guarantee, hash_order, rerun, server_states, trace_file};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,8 +24,8 @@ pub(crate) struct FailedRun<'a> {
     pub(crate) difference: Option<&'a str>,
     /// The command that reproduces the run, if `cargo labs replay` cannot.
     pub(crate) command: Option<&'a str>,
-    /// The path of the trace file, or why it could not be written. `None` if the run is not
-    /// reproducible.
+    /// The path of the trace file, or why it could not be written. `None` if no trace was
+    /// requested.
     pub(crate) trace: Option<&'a anyhow::Result<PathBuf>>,
 }
 
@@ -37,7 +37,9 @@ const MIN_EVENTS_TO_SHRINK: usize = 1_000;
 const MAX_LINES: usize = 45;
 /// The number of lines that the table of events keeps next to a server's fields.
 const MIN_TABLE_LINES: usize = 10;
-/// Fewer lines of fields would show only the input.
+/// The number of lines by which a table that is too long is shortened at a time.
+const TABLE_LINES_STEP: usize = 2;
+/// Minimum number of lines of fields. Fewer would show only the input.
 const MIN_FIELD_LINES: usize = 6;
 /// Maximum width of a report.
 const WIDTH: usize = 80;
@@ -49,15 +51,15 @@ const INDENT: &str = "  ";
 /// Renders the report. The table of events gives up some rows for a diagnosis and for the server's
 /// fields, which are cut short if the report would still not fit on a screen.
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
-    let answer = questions::answer(failed.run, failure);
-    let answer = answer.as_ref();
+    let diagnosis = questions::diagnose(failed.run, failure);
+    let diagnosis = diagnosis.as_ref();
 
     // Shorten the table until the report fits without the fields.
     let mut table_lines = event_table::MAX_LINES;
-    let mut without_fields = render_with(failed, failure, answer, table_lines, "");
+    let mut without_fields = render_with(failed, failure, diagnosis, table_lines, "");
     while without_fields.lines().count() > MAX_LINES && table_lines > MIN_TABLE_LINES {
-        table_lines -= 2;
-        without_fields = render_with(failed, failure, answer, table_lines, "");
+        table_lines -= TABLE_LINES_STEP;
+        without_fields = render_with(failed, failure, diagnosis, table_lines, "");
     }
     let Some(fields) = &failure.fields else { return without_fields };
     let mut rows: Vec<&str> = fields.split_inclusive('\n').collect();
@@ -65,8 +67,8 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     // Shorten it further to make room for the fields.
     let mut free_lines = MAX_LINES.saturating_sub(without_fields.lines().count());
     while free_lines < rows.len() && table_lines > MIN_TABLE_LINES {
-        table_lines -= 2;
-        let length = render_with(failed, failure, answer, table_lines, "").lines().count();
+        table_lines -= TABLE_LINES_STEP;
+        let length = render_with(failed, failure, diagnosis, table_lines, "").lines().count();
         free_lines = MAX_LINES.saturating_sub(length);
     }
 
@@ -78,14 +80,14 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         rows.truncate(free_lines - 1);
         rows.push("              …\n");
     }
-    render_with(failed, failure, answer, table_lines, &rows.concat())
+    render_with(failed, failure, diagnosis, table_lines, &rows.concat())
 }
 
 /// Renders the report with a table of at most `table_lines` lines, and these rows of fields.
 fn render_with(
     failed: &FailedRun<'_>,
     failure: &Failure,
-    answer: Option<&Diagnosis>,
+    diagnosis: Option<&Diagnosis>,
     table_lines: usize,
     fields: &str,
 ) -> String {
@@ -100,7 +102,7 @@ fn render_with(
     let seed = if command.is_some() { String::new() } else { format!(", seed {seed}") };
     let mut out = format!("{}{seed}{verdict}\n\n", scenario.name);
     append_row(&mut out, "tried", &with_citation(scenario.sentence, scenario.source));
-    for (label, text) in &failure.lines {
+    for Row { label, text } in &failure.rows {
         append_row(&mut out, label, text);
     }
 
@@ -118,8 +120,8 @@ fn render_with(
     {
         append_row(&mut out, "faults", &faults);
     }
-    if let Some(answer) = answer {
-        append_row(&mut out, answer.label, &answer.text);
+    if let Some(diagnosis) = diagnosis {
+        append_row(&mut out, diagnosis.label, &diagnosis.text);
     }
     let print_count = event_table::print_positions(&run.records).count();
     if print_count > event_table::MAX_PRINTS {
@@ -145,8 +147,8 @@ fn render_with(
     }
     if let Some(trace) = trace {
         append_commands(&mut out, failed, failure.rule, trace);
-        if let (Ok(path), Some(answer)) = (trace, answer) {
-            append_unwrapped_row(&mut out, "details", &answer.command(path));
+        if let (Ok(path), Some(diagnosis)) = (trace, diagnosis) {
+            append_unwrapped_row(&mut out, "details", &diagnosis.command(path));
         }
         if let (Ok(path), Some(shard)) = (trace, event_table::shard(run, failure)) {
             let command = format!(

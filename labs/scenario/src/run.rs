@@ -24,13 +24,14 @@ pub(crate) fn run_inspected(
     inspection: Option<&Inspection>,
 ) -> Result<Run, GuardError> {
     let read_guard = RUN_LOCK.read().unwrap_or_else(PoisonError::into_inner);
-    let first = attempt(scenario, seed, false, inspection.cloned());
+    let result = attempt(scenario, seed, Attempt::Concurrent, inspection.cloned());
     drop(read_guard);
-    if !hit_real_time_limit(&first) {
-        return first;
+    if !hit_real_time_limit(&result) {
+        return result;
     }
+
     let _exclusive = RUN_LOCK.write().unwrap_or_else(PoisonError::into_inner);
-    attempt(scenario, seed, true, inspection.cloned())
+    attempt(scenario, seed, Attempt::Alone, inspection.cloned())
 }
 
 fn hit_real_time_limit(run: &Result<Run, GuardError>) -> bool {
@@ -43,11 +44,19 @@ fn hit_real_time_limit(run: &Result<Run, GuardError>) -> bool {
     }
 }
 
-/// Makes one attempt at a run. Without `full_limits`, it may get less CPU time than usual.
+/// The conditions of an attempt at a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    /// Next to other runs. Its CPU time limit is lower once an infinite loop has been found.
+    Concurrent,
+    /// With no other runs, and with the full time limits.
+    Alone,
+}
+
 fn attempt(
     scenario: &Scenario,
     seed: u64,
-    full_limits: bool,
+    conditions: Attempt,
     inspection: Option<Inspection>,
 ) -> Result<Run, GuardError> {
     // Read the settings that are thread-local, to pass them on to the run's thread.
@@ -55,6 +64,7 @@ fn attempt(
     let is_repeating = output::is_repeating();
     let scenario = *scenario;
     let Scenario { name, rules, .. } = scenario;
+    let full_limits = conditions == Attempt::Alone;
     guard::guard_run(scenario.name, seed, full_limits, move || {
         world::REQUIRED_RULES.set(Some(rules));
         world::CURRENT_SCENARIO.set(Some(name));

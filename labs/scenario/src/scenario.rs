@@ -122,14 +122,14 @@ impl Run {
     /// rest are dropped. If no rule is violated, `ending` is used as the run's ending.
     pub fn from_records(header: Header, mut records: Vec<Record>, mut ending: Ending) -> Run {
         let mut judge = Judge::new(&header);
-        let first_violation = records
-            .iter()
-            .enumerate()
-            .find_map(|(index, record)| Some((index, judge.observe(record)?)));
-        if let Some((index, violation)) = first_violation {
-            records.truncate(index + 1);
-            ending = Ending::Violation(violation);
+        for (index, record) in records.iter().enumerate() {
+            if let Some(violation) = judge.observe(record) {
+                records.truncate(index + 1);
+                ending = Ending::Violation(violation);
+                break;
+            }
         }
+
         let end = if matches!(ending, Ending::Completed) { End::Complete } else { End::Stopped };
         let virtual_ns = records.last().map_or(0, |record| record.t_ns);
         let verdicts = judge.finish(end);

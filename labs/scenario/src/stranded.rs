@@ -6,7 +6,7 @@
 
 use crate::judge::{Failure, Focus};
 use crate::line::CauseKind;
-use crate::text::seconds;
+use crate::text::{Row, seconds};
 use tracecheck::{Witness, escape_control};
 use tracecheck_schema::{Event, KvKind, Node, Op, Record, Server};
 
@@ -65,7 +65,7 @@ pub(crate) fn explain(records: &[Record], mut failure: Failure) -> Failure {
         let (attempts, _) = describe_attempts(records, invoked, op);
         text += &format!(" It has not returned, and no server owes it an answer. {attempts}");
     }
-    failure.lines.push(("request", text));
+    failure.rows.push(Row::new("request", text));
     failure
 }
 
@@ -117,13 +117,13 @@ fn describe_attempts(records: &[Record], invoked: &Record, op: Op) -> (String, V
     // Collect the client's messages about the operation.
     let client = invoked.at.node;
     let mut messages: Vec<Witness> = Vec::new();
-    let mut count = 0;
+    let mut attempt_count = 0;
     let mut last_attempt = None;
     let mut response_ns = None;
     for record in records.iter().filter(|record| record.at.node == client) {
         match record.event {
             Event::KvSend { op: other, to, .. } if other == op => {
-                count += 1;
+                attempt_count += 1;
                 last_attempt =
                     Some(Attempt { position: messages.len(), server: to, sent_ns: record.t_ns });
                 response_ns = None;
@@ -138,10 +138,10 @@ fn describe_attempts(records: &[Record], invoked: &Record, op: Op) -> (String, V
     };
 
     // Describe the last attempt, and the silence since then.
-    let attempt = match count {
+    let attempt = match attempt_count {
         1 => format!("{client} sent its only attempt to {server} at {}", seconds(sent_ns)),
         _ => format!(
-            "{client} sent the last of {count} attempts to {server} at {}",
+            "{client} sent the last of {attempt_count} attempts to {server} at {}",
             seconds(sent_ns)
         ),
     };
@@ -196,7 +196,8 @@ fn is_unanswered(records: &[Record], arrival: usize, op: Op) -> bool {
     })
 }
 
-/// Returns the first events of each kind that concern the request after its arrival.
+/// Returns the first event of each kind that concerns the request after its arrival: what the
+/// receiver did with it, and what happened to the receiver or to the server it was forwarded to.
 fn later_events(records: &[Record], arrival: usize, op: Op) -> Vec<Witness> {
     let receiver = records[arrival].at.node;
     let mut earlier = records[..arrival].iter().rev().filter(|record| record.at.node == receiver);

@@ -28,8 +28,12 @@ enum Evidence {
 /// several, because a single report is on the last screen already. `root` is the workspace root.
 pub fn render(root: &Path, mut failures: Vec<&RunLine>) -> String {
     sort_in_book_order(root, &mut failures, |run| &run.scenario);
-    let [first, _, ..] = failures[..] else { return String::new() };
     let count = failures.len();
+    if count < 2 {
+        return String::new();
+    }
+    let first = failures[0];
+
     // Failures are alike if they have the same key, which identifies their cause.
     let (alike, mut others): (Vec<&RunLine>, Vec<&RunLine>) =
         failures.into_iter().partition(|run| run.key == first.key);
@@ -86,7 +90,8 @@ fn evidence(run: &RunLine) -> Evidence {
 /// Returns the rows of the report that say what happened and what should have happened.
 fn explanation(run: &RunLine) -> String {
     let report = run.report.as_deref().unwrap_or_default();
-    // After the title, the first row says what the test tried.
+    // Skip the title, the blank line after it, and the row that says what the test tried, with its
+    // continuation lines. Take the rows from there up to the table of events or the commands.
     let lines = report.lines().skip(2);
     let lines = lines.skip_while(|line| line.starts_with("  tried") || line.starts_with("   "));
     let rows = lines.take_while(|line| !line.is_empty() && !line.starts_with("  replay"));

@@ -2,30 +2,48 @@
 
 use std::borrow::Cow;
 
+/// A row of a report: a word in the left column, such as `happened`, and the text next to it.
+#[derive(Debug)]
+pub(crate) struct Row {
+    pub(crate) label: &'static str,
+    pub(crate) text: String,
+}
+
+impl Row {
+    pub(crate) fn new(label: &'static str, text: impl Into<String>) -> Row {
+        Row { label, text: text.into() }
+    }
+}
+
 /// Formats a list: "s1, s2 and s3", or "none" if it is empty.
 pub fn list<T: ToString>(items: &[T]) -> String {
     match items {
         [] => "none".to_owned(),
         [item] => item.to_string(),
-        [first @ .., last] => {
-            let first: Vec<String> = first.iter().map(T::to_string).collect();
-            format!("{} and {}", first.join(", "), last.to_string())
+        [others @ .., last] => {
+            let others: Vec<String> = others.iter().map(T::to_string).collect();
+            format!("{} and {}", others.join(", "), last.to_string())
         }
     }
 }
 
 /// Quotes a path or name if necessary, so that it can be pasted into a shell.
 pub fn shell_word(text: &str) -> Cow<'_, str> {
-    let is_plain =
-        |character: char| character.is_alphanumeric() || "-_./\\:=,+@%~".contains(character);
-    let is_plain = |character: char| is_plain(character) && (cfg!(windows) || character != '\\');
-    if !text.is_empty() && text.chars().all(is_plain) {
+    if !text.is_empty() && text.chars().all(is_shell_safe) {
         Cow::Borrowed(text)
     } else if cfg!(windows) {
         Cow::Owned(format!("\"{text}\""))
     } else {
         Cow::Owned(format!("'{}'", text.replace('\'', r"'\''")))
     }
+}
+
+fn is_shell_safe(character: char) -> bool {
+    // A backslash separates paths on Windows, and escapes the next character elsewhere.
+    if character == '\\' {
+        return cfg!(windows);
+    }
+    character.is_alphanumeric() || "-_./:=,+@%~".contains(character)
 }
 
 /// Formats a virtual time: "0.420 s".

@@ -25,7 +25,7 @@ impl StuckThread {
         };
         let location =
             self.location.as_ref().map_or_else(String::new, |location| format!(" ({location})"));
-        let misuse = match self.reason {
+        let problem = match self.reason {
             Stuck::Loop => "is stuck in an endless loop: it neither returns nor waits at an .await",
             Stuck::Lock => {
                 "blocks its thread forever: it waits for a lock or a message that only other code \
@@ -38,7 +38,7 @@ impl StuckThread {
                 return format!("{subject} terminates the whole test program: {signal}{location}.");
             }
         };
-        format!("{subject} {misuse}{location}.")
+        format!("{subject} {problem}{location}.")
     }
 
     /// Returns advice on what to do instead.
@@ -71,7 +71,8 @@ pub fn describe_abort(abort: Abort) -> String {
         Abort::NotImplemented(stub) => format!("panicked: not implemented: {}", stub.what),
         Abort::Misused { what: misuse, place: location, .. } => {
             let location = location.map_or_else(String::new, |location| format!(" ({location})"));
-            format!("{}{location}", describe_misuse(misuse).0)
+            let (description, _remedy) = describe_misuse(misuse);
+            format!("{description}{location}")
         }
         Abort::Panic { message, .. } => format!("panicked: {message}"),
         Abort::Deadlock(message) | Abort::Livelock(message) | Abort::TimeUp(message) => message,

@@ -158,13 +158,13 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Re
     };
 
     // Counterexamples for different bounds go in different files.
-    let file = if bounds == exploration.name {
+    let stem = if bounds == exploration.name {
         bounds
     } else {
         let suffix = exploration.bounds.replace('=', "").replace(' ', "-");
         format!("{}-{suffix}", exploration.name)
     };
-    print(&Line::Explored(explored_line(exploration, &directory, &file)?))
+    print(&Line::Explored(explored_line(exploration, &directory, &stem)?))
 }
 
 /// How an exploration has ended.
@@ -243,15 +243,15 @@ fn stuck_line(bounds: &str, progress: ExplorationProgress, stuck: &StuckThread) 
     }
 }
 
-/// Returns the result of an exploration. Any counterexample is written to files named after `file`.
+/// Returns the result of an exploration. Any counterexample is written to files named after `stem`.
 fn explored_line(
     exploration: Exploration,
     directory: &Path,
-    file: &str,
+    stem: &str,
 ) -> anyhow::Result<ExploredLine> {
     let Exploration { name, bounds, numbers, reached, found: outcome } = exploration;
     let numbers =
-        numbers.into_iter().map(|(key, number, meaning)| (key, (number, meaning))).collect();
+        numbers.into_iter().map(|(key, value, description)| (key, (value, description))).collect();
     let mut line = ExploredLine { name, bounds, numbers, reached, ..ExploredLine::default() };
 
     match outcome {
@@ -264,8 +264,8 @@ fn explored_line(
         ExplorationOutcome::NoViolation => line.covered = true,
         ExplorationOutcome::Unfinished(reason) => line.unfinished = Some(reason),
         ExplorationOutcome::Violation { property, source, sentence, script, run } => {
-            let trace = directory.join(format!("{file}.jsonl"));
-            let file = directory.join(format!("{file}.script"));
+            let trace = directory.join(format!("{stem}.jsonl"));
+            let file = directory.join(format!("{stem}.script"));
             let header = format!(
                 "{COUNTEREXAMPLE_HEADER}{property} ({source}):\n# {sentence}.\n# To play it again: \
                  cargo labs play FILE\n"
@@ -276,11 +276,11 @@ fn explored_line(
                     format!("cannot write the counterexample to {}", file.display())
                 })?;
 
-            let run = judge(&file, *run, &TracePolicy::File(trace));
+            let judged = judge(&file, *run, &TracePolicy::File(trace));
             line.broken = Some(format!("{property} ({source}): {sentence}"));
             line.script = Some(trace_file::display(&file));
-            line.trace = run.trace;
-            line.report = run.report;
+            line.trace = judged.trace;
+            line.report = judged.report;
         }
     }
     Ok(line)

@@ -1,8 +1,8 @@
 //! Trace files: their location, content and hash.
 //!
-//! Unless a rule was violated, the trace file of a failed run also records why it failed, so that
-//! readers see the report's summary first. Rejected: storing the reason in a separate file, because
-//! trace files are shared on their own.
+//! Unless one of the kit's rules was violated, the trace file of a failed run also records why it
+//! failed, so that readers see the report's summary first. Rejected: storing the reason in a
+//! separate file, because trace files are shared on their own.
 
 use crate::judge::Failure;
 use crate::line::CauseKind;
@@ -15,9 +15,12 @@ use std::sync::LazyLock;
 use tracecheck_schema::{Event, Failed, Node, Record, Stamp};
 use xxhash_rust::xxh3::xxh3_128;
 
+/// The space to reserve for each line of a trace.
+const ESTIMATED_LINE_BYTES: usize = 256;
+
 /// Returns the hash of a run's trace. Identical runs have identical hashes.
 pub(crate) fn hash(run: &Run) -> u128 {
-    let mut bytes = Vec::with_capacity(256 * (run.records.len() + 1));
+    let mut bytes = Vec::with_capacity(ESTIMATED_LINE_BYTES * (run.records.len() + 1));
     tracecheck_schema::write_header(&run.header, &mut bytes);
     for record in &run.records {
         tracecheck_schema::write_record(record, &mut bytes);
@@ -45,7 +48,7 @@ pub(crate) fn directory() -> PathBuf {
 pub(crate) fn display(path: &Path) -> String {
     let workspace = path
         .ancestors()
-        .find(|path| path.file_name().is_some_and(|name| name == "target"))
+        .find(|ancestor| ancestor.file_name().is_some_and(|name| name == "target"))
         .and_then(Path::parent);
     let relative_path = workspace
         .filter(|root| root.join("Cargo.toml").is_file())
@@ -59,51 +62,67 @@ pub(crate) fn write(path: &Path, run: &Run, failure: Option<&Failure>) -> io::Re
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory)?;
     }
-    let lines = JsonLines::new(BufWriter::new(File::create(path)?), &run.header)?;
-    let (kept_count, ending) = match failure.and_then(failure_reason) {
-        Some(reason) => closing_records(&run.records, reason),
-        None => (run.records.len(), Vec::new()),
+    let writer = JsonLines::new(BufWriter::new(File::create(path)?), &run.header)?;
+
+    // Copy the records. If the reason for a failure is added, it replaces the original `RunEnd`.
+    let (copied, appended) = match failure.and_then(failure_reason) {
+        Some(reason) => (without_run_end(&run.records), closing_records(&run.records, reason)),
+        None => (&run.records[..], Vec::new()),
     };
-    lines.listen(|| {
-        for record in run.records[..kept_count].iter().chain(&ending) {
+    writer.listen(|| {
+        for record in copied.iter().chain(&appended) {
             labrpc::emit(record);
         }
     });
-    lines.finish()
+    writer.finish()
 }
 
-/// Returns why the run failed, or `None` if judging the trace finds that again, as it does for the
-/// kit's own rules.
+/// Returns why the run failed. Returns `None` if one of the kit's own rules was violated, because
+/// judging the trace finds that violation again.
 fn failure_reason(failure: &Failure) -> Option<Failed> {
-    let message = failure.message();
-    let rest = failure.lines.get(1..)?;
+    let is_kit_rule = failure.rule.and_then(tracecheck::rule).is_some();
+    if failure.kind == CauseKind::Rule && is_kit_rule {
+        return None;
+    }
+
+    // A panic has a location instead of an expectation.
+    let mut sentence = failure.message().to_owned();
+    let mut expected = None;
+    if failure.kind != CauseKind::Panic {
+        expected = failure.explanation().map(str::to_owned);
+    } else if let Some(location) = failure.location() {
+        sentence.push_str(&format!(" ({location})"));
+    }
+
     let witnesses = failure.witnesses().unwrap_or_default();
-    let (sentence, expected) = match failure.kind {
-        CauseKind::Rule if failure.rule.and_then(tracecheck::rule).is_some() => return None,
-        // The location of a panic is more useful than the second sentence.
-        CauseKind::Panic => match failure.location() {
-            Some(location) => (format!("{message} ({location})"), None),
-            None => (message.to_owned(), None),
-        },
-        _ => (message.to_owned(), rest.first().map(|(_, text)| text.clone())),
-    };
     let witnesses = witnesses.iter().map(|witness| (witness.at, witness.note.clone())).collect();
     Some(Failed { sentence, expected, witnesses })
 }
 
-/// Returns how many records of a failed trace to keep, and the records to append to them: one with
-/// the reason for the failure, and a `RunEnd` that replaces the original one.
-fn closing_records(records: &[Record], reason: Failed) -> (usize, Vec<Record>) {
-    let is_end = |record: &Record| matches!(record.event, Event::RunEnd { .. });
-    let kept_count = records.len() - usize::from(records.last().is_some_and(is_end));
-    let last = records[..kept_count].iter().rev().find(|record| record.at.node == Node::Run);
-    let seq = last.map_or(0, |record| record.at.seq);
+/// Returns the records without their final `RunEnd`, if they have one.
+fn without_run_end(records: &[Record]) -> &[Record] {
+    match records {
+        [earlier @ .., Record { event: Event::RunEnd { .. }, .. }] => earlier,
+        _ => records,
+    }
+}
+
+/// Returns the records that end a failed trace: the reason for the failure, and a new `RunEnd`.
+fn closing_records(records: &[Record], reason: Failed) -> Vec<Record> {
+    // Both have the time of the last record, and continue the numbering of the run's own records.
     let t_ns = records.last().map_or(0, |record| record.t_ns);
-    let record = |seq, event| {
-        let at = Stamp { node: Node::Run, inc: 1, seq };
-        Record { at, t_ns, event, state: None, cause: None, clock: None }
-    };
-    let failed = record(seq + 1, Event::RunFailed { why: Box::new(reason) });
-    let end = record(seq + 2, Event::RunEnd { records: kept_count as u64 + 1, completed: false });
-    (kept_count, vec![failed, end])
+    let copied = without_run_end(records);
+    let last_of_run = copied.iter().rfind(|record| record.at.node == Node::Run);
+    let last_seq = last_of_run.map_or(0, |record| record.at.seq);
+
+    // `RunEnd` counts the records before it, which include `RunFailed`.
+    let failed = Event::RunFailed { why: Box::new(reason) };
+    let end = Event::RunEnd { records: copied.len() as u64 + 1, completed: false };
+    vec![run_record(last_seq + 1, t_ns, failed), run_record(last_seq + 2, t_ns, end)]
+}
+
+/// Returns a record about the run as a whole, as opposed to one of its servers or clients.
+fn run_record(seq: u64, t_ns: u64, event: Event) -> Record {
+    let at = Stamp { node: Node::Run, inc: 1, seq };
+    Record { at, t_ns, event, state: None, cause: None, clock: None }
 }

@@ -25,7 +25,7 @@ pub(crate) enum Seeds {
     /// Only this seed.
     Only(u64),
     /// A non-empty, half-open range of seeds.
-    Range(u64, u64),
+    Range { start: u64, end: u64 },
 }
 
 impl Seeds {
@@ -35,7 +35,7 @@ impl Seeds {
             _ if !scenario.seeded => 0..=0,
             Seeds::UpTo(count) => 0..=count.saturating_sub(1),
             Seeds::Only(seed) => seed..=seed,
-            Seeds::Range(from, to) => from..=to.saturating_sub(1),
+            Seeds::Range { start, end } => start..=end.saturating_sub(1),
         }
     }
 
@@ -92,7 +92,7 @@ pub(crate) fn main(
 /// Returns the test for a scenario. If it fails, it adds the failing run to `failures`.
 fn scenario_trial(scenario: Scenario, seeds: Seeds, failures: Arc<Mutex<Vec<RunLine>>>) -> Trial {
     Trial::test(scenario.name, move || {
-        let Some(failure) = first_failure(&scenario, seeds).map_err(to_failed)? else {
+        let Some(failure) = run_until_failure(&scenario, seeds).map_err(to_failed)? else {
             return Ok(());
         };
         let report = Failed::from(failure.report.as_deref().unwrap_or_default());
@@ -110,7 +110,7 @@ fn to_failed(error: anyhow::Error) -> Failed {
 }
 
 /// Runs the scenario with each seed until one fails, records the result, and returns that failure.
-fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<Option<RunLine>> {
+fn run_until_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<Option<RunLine>> {
     let directory = trace_file::directory();
     let traces = TracePolicy::Failing(directory.clone());
     let built_ms = std::env::current_exe().map_or(0, |program| last_result::tested_ms(&program));

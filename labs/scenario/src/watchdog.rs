@@ -75,7 +75,7 @@ struct ActiveRun {
 struct Progress {
     /// See [`WatchedRun::turns`].
     turns: u64,
-    at: Instant,
+    seen_at: Instant,
     cpu_time: Duration,
 }
 
@@ -182,7 +182,7 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
         let next_report = registry.report_delay;
         registry.next_number += 1;
         let now = Instant::now();
-        let progress = Progress { turns: 0, at: now, cpu_time: Duration::ZERO };
+        let progress = Progress { turns: 0, seen_at: now, cpu_time: Duration::ZERO };
         registry.active_runs.push(ActiveRun {
             number,
             subject,
@@ -224,13 +224,12 @@ impl ActiveRun {
         let cpu_time = monitor.as_ref().and_then(ThreadMonitor::cpu_time);
         if turns != self.progress.turns {
             let cpu_time = cpu_time.unwrap_or_default();
-            self.progress = Progress { turns, at: Instant::now(), cpu_time };
+            self.progress = Progress { turns, seen_at: Instant::now(), cpu_time };
             return;
         }
 
         // Stop a thread that has used too much CPU time. The limits are higher between turns.
         let in_turn = turns % 2 == 1;
-
         let (max_cpu, max_idle_time) = if in_turn {
             (turn_limit(max_cpu, *full_limits), max_idle_time)
         } else {
@@ -247,7 +246,7 @@ impl ActiveRun {
         // Abandon a thread that has been idle for too long. An infinite loop is never idle, because
         // it gets some CPU time even on a busy machine.
         let is_idle = cpu_used.is_none_or(|cpu_used| cpu_used < MIN_CPU_IF_ACTIVE);
-        if self.progress.at.elapsed() >= max_idle_time && is_idle {
+        if self.progress.seen_at.elapsed() >= max_idle_time && is_idle {
             let seconds = max_idle_time.as_secs();
             give_up(format!(
                 "The run made no progress for {seconds} s of real time and used no CPU time"

@@ -29,9 +29,9 @@ pub struct Setting {
 }
 
 thread_local! {
-    /// The rules that this thread's scenario is about. A forgotten trace event fails only the
-    /// scenarios that name its rule; otherwise it would cost nearly all points of a lab whose
-    /// service works.
+    /// The rules that this thread's scenario must exercise. A bookkeeping rule, which checks that
+    /// the code records a trace event, applies only if it is among them. Otherwise one forgotten
+    /// event would cost nearly all points of a lab whose service works.
     pub(crate) static REQUIRED_RULES: Cell<Option<&'static [&'static str]>> = const { Cell::new(None) };
     pub(crate) static CURRENT_SCENARIO: Cell<Option<&'static str>> = const { Cell::new(None) };
 }

@@ -24,6 +24,8 @@ use tracecheck_schema::Node;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of printed bytes accepted before a response. A well-behaved process sends fewer.
 const MAX_PRINTED_BYTES: usize = 32 << 20;
+/// Maximum length of an error message or a signal's name from a process, which is not trusted.
+const MAX_QUOTED_LENGTH: usize = 200;
 
 /// The CPU time limit for an exploration, as a multiple of the limit for a server's turn.
 const EXPLORATION_FACTOR: u64 = 8;
@@ -97,11 +99,13 @@ impl Connection {
     /// Sends a request, forwards what the server prints, and returns its response. Ends the run if
     /// the process ends or misbehaves instead.
     fn send_request(&mut self, request: &[u8]) -> Vec<u8> {
-        let (node, now) = current_turn().unwrap_or((Node::Run, 0));
-        let cpu_time = watchdog::max_turn_cpu(guard::has_full_limits()).as_micros() as u64;
+        let (node, now_ns) = current_turn().unwrap_or((Node::Run, 0));
+        let mut max_cpu_us = watchdog::max_turn_cpu(guard::has_full_limits()).as_micros() as u64;
         // Only explorations call this outside of a server's turn.
-        let cpu_time = if node == Node::Run { cpu_time * EXPLORATION_FACTOR } else { cpu_time };
-        let pieces = [&now.to_le_bytes(), &cpu_time.to_le_bytes(), request];
+        if node == Node::Run {
+            max_cpu_us *= EXPLORATION_FACTOR;
+        }
+        let pieces = [&now_ns.to_le_bytes(), &max_cpu_us.to_le_bytes(), request];
         let send_result = frame::send(&self.stream, frame::REQUEST, &pieces);
 
         // Read even if sending has failed, because the process may have reported why it exited.
@@ -119,7 +123,7 @@ impl Connection {
                 },
                 Ok((frame::NOT_STARTED, error)) => give_up(format!(
                     "Cannot start a process for a server: {}",
-                    String::from_utf8_lossy(&error[..error.len().min(200)])
+                    String::from_utf8_lossy(&error[..error.len().min(MAX_QUOTED_LENGTH)])
                 )),
                 Ok(_) => reject("sent an invalid response"),
                 Err(read_error) => match &send_result {
@@ -187,9 +191,9 @@ fn end_as_reported(termination: Termination) -> ! {
                 Stuck::Stack => WhyStuck::Stack,
                 Stuck::Exit => WhyStuck::Exit,
                 // The text is leaked, but at most once per run, and its length is bounded.
-                Stuck::Signal(signal) => {
-                    WhyStuck::Signal(signal.chars().take(200).collect::<String>().leak())
-                }
+                Stuck::Signal(signal) => WhyStuck::Signal(
+                    signal.chars().take(MAX_QUOTED_LENGTH).collect::<String>().leak(),
+                ),
             };
             Ending::Stuck(StuckThread { reason, turn: current_turn(), location })
         }

@@ -9,12 +9,18 @@ use nix::unistd::Pid;
 /// Pins this thread to its current CPU and returns the number of that CPU, or `None` if that is not
 /// possible.
 pub(super) fn pin_to_current() -> Option<usize> {
-    sched_getcpu().ok().filter(|cpu| pin_to(*cpu))
+    let cpu = sched_getcpu().ok()?;
+    let is_pinned = pin_to(cpu);
+    if is_pinned { Some(cpu) } else { None }
 }
 
 /// Pins this thread to `cpu`. Returns false if that is not permitted; the thread can then run on
 /// any CPU, which is merely slower.
 pub(super) fn pin_to(cpu: usize) -> bool {
     let mut set = CpuSet::new();
-    set.set(cpu).is_ok() && sched_setaffinity(Pid::from_raw(0), &set).is_ok()
+    if set.set(cpu).is_err() {
+        return false;
+    }
+    let this_thread = Pid::from_raw(0);
+    sched_setaffinity(this_thread, &set).is_ok()
 }

@@ -65,18 +65,21 @@ impl Reader {
     /// Returns the kind and payload of the next frame.
     pub(super) fn next(&mut self, mut stream: &UnixStream) -> io::Result<(u8, Vec<u8>)> {
         loop {
+            // Return the first frame if it has been received in full.
             if let Some((header, rest)) = self.received.split_first_chunk::<HEADER_BYTES>() {
-                let length =
-                    u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
+                let [length_bytes @ .., kind] = *header;
+                let length = u32::from_le_bytes(length_bytes) as usize;
                 if length > MAX_CONTENT_BYTES {
                     return Err(too_long_error());
                 }
                 if let Some(content) = rest.get(..length) {
-                    let frame = (header[4], content.to_vec());
+                    let frame = (kind, content.to_vec());
                     self.received.drain(..HEADER_BYTES + length);
                     return Ok(frame);
                 }
             }
+
+            // Otherwise wait for more bytes.
             match stream.read(&mut self.chunk) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
                 Ok(count) => self.received.extend_from_slice(&self.chunk[..count]),

@@ -93,6 +93,7 @@ pub(crate) fn shrink(
         seed,
         controls: Vec::new(),
         budget,
+        // Count the check and the original run above.
         runs: RUNS_PER_CHECK + 1,
         cache: BTreeMap::new(),
         plan: Plan::default(),
@@ -101,8 +102,11 @@ pub(crate) fn shrink(
         progress,
     };
     let mut note = None;
-    if is_plan_independent || search.find_controls() {
-        search.search();
+    if !is_plan_independent {
+        search.find_controls();
+    }
+    if is_plan_independent || !search.controls.is_empty() {
+        search.reduce();
     } else {
         note = Some(format!(
             "The run failed a scenario-specific expectation that might not apply to a smaller run. \
@@ -202,10 +206,10 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Finds control seeds. Returns false if there are none.
-    fn find_controls(&mut self) -> bool {
+    /// Fills in `controls` from the seeds after the failing one.
+    fn find_controls(&mut self) {
         if !self.scenario.seeded {
-            return false;
+            return;
         }
         for seed in (self.seed.saturating_add(1)..).take(CONTROL_SEEDS as usize) {
             self.runs += 1;
@@ -218,14 +222,13 @@ impl Search<'_> {
                 break;
             }
         }
-        !self.controls.is_empty()
     }
 
     /// Keeps reducing the run until nothing changes or the budget is exhausted.
-    fn search(&mut self) {
+    fn reduce(&mut self) {
         loop {
             let before = self.plan.clone();
-            self.adopt(Plan { prompt: true, ..self.plan.clone() });
+            self.adopt_if_accepted(Plan { prompt: true, ..self.plan.clone() });
             self.reduce_clients();
             self.reduce_faults();
             self.shorten_waits();
@@ -236,6 +239,7 @@ impl Search<'_> {
         }
     }
 
+    /// Makes idle the clients that are not needed to reproduce the failure.
     fn reduce_clients(&mut self) {
         let candidates = clients(&self.best.fault_log);
         let plan = self.plan.clone();
@@ -245,7 +249,7 @@ impl Search<'_> {
             Plan { idle_clients: &plan.idle_clients | &idle_clients, ..plan.clone() }
         };
         let subset = ddmin(&candidates, |subset| self.evaluate(&plan_with(subset)).is_some());
-        self.adopt(plan_with(&subset));
+        self.adopt_if_accepted(plan_with(&subset));
     }
 
     fn reduce_faults(&mut self) {
@@ -262,17 +266,18 @@ impl Search<'_> {
     }
 
     /// Keeps only the faults or losses needed to reproduce the failure.
-    fn minimize(&mut self, numbers: &[u64], plan_with: impl Fn(BTreeSet<u64>) -> Plan) {
-        let plan_with = |subset: &[u64]| plan_with(subset.iter().copied().collect());
+    fn minimize(&mut self, numbers: &[u64], plan_keeping: impl Fn(BTreeSet<u64>) -> Plan) {
+        let plan_with = |subset: &[u64]| plan_keeping(subset.iter().copied().collect());
         // Faults that have no effect are numbered too, but are not listed, so the plan with all
         // listed faults must be tried first.
         if numbers.is_empty() || self.evaluate(&plan_with(numbers)).is_none() {
             return;
         }
         let subset = ddmin(numbers, |subset| self.evaluate(&plan_with(subset)).is_some());
-        self.adopt(plan_with(&subset));
+        self.adopt_if_accepted(plan_with(&subset));
     }
 
+    /// Adopts the shortest limit on waits that makes the run both shorter and smaller.
     fn shorten_waits(&mut self) {
         let max_wait_ms = self.plan.wait_ms.unwrap_or(u64::MAX);
         for wait_ms in WAITS_MS.into_iter().filter(|wait_ms| *wait_ms < max_wait_ms) {
@@ -282,14 +287,14 @@ impl Search<'_> {
             if attempt.is_some_and(|attempt| {
                 attempt.virtual_ns < best.virtual_ns && attempt.events < best.events
             }) {
-                self.adopt(plan);
+                self.adopt_if_accepted(plan);
                 return;
             }
         }
     }
 
-    /// Adopts `plan` as the best plan if it is accepted.
-    fn adopt(&mut self, plan: Plan) {
+    /// Makes `plan` the best plan, unless [`Search::evaluate`] rejects it.
+    fn adopt_if_accepted(&mut self, plan: Plan) {
         if let Some(attempt) = self.evaluate(&plan) {
             self.plan = plan;
             self.best = attempt;
@@ -309,7 +314,7 @@ impl Search<'_> {
         let is_same_failure =
             attempt.key == self.best.key && attempt.events <= self.original_events;
         let is_accepted = is_same_failure && self.controls_pass(plan);
-        let result = is_accepted.then_some(attempt);
+        let result = if is_accepted { Some(attempt) } else { None };
         self.cache.insert(plan.clone(), result.clone());
         result
     }

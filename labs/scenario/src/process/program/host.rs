@@ -42,6 +42,7 @@ pub(super) fn dial(to: Server, service: &'static str) -> Rc<dyn Wire> {
 struct GuestHost {
     recorder: Recorder,
     disk: Rc<dyn Disk>,
+    /// The random stream for `Host::draw`.
     draws: RefCell<Stream>,
 }
 
@@ -79,6 +80,7 @@ impl Host for GuestHost {
 /// Provides the timers, tasks and random choices of the kit's `tokio` replacement.
 struct GuestTokio {
     host: Rc<GuestHost>,
+    /// The random stream that picks a branch of `select!`.
     choices: RefCell<Stream>,
 }
 
@@ -106,7 +108,9 @@ impl tokio::world::Node for GuestTokio {
     fn refuse(&self, call: Refused, location: &'static Location<'static>) {
         tasks::with(|tasks| {
             tasks.may_continue.set(false);
-            tasks.refused_call.set(tasks.refused_call.get().or(Some((call, location))));
+            if tasks.refused_call.get().is_none() {
+                tasks.refused_call.set(Some((call, location)));
+            }
         });
     }
 }

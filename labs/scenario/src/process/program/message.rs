@@ -54,6 +54,7 @@ pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
 pub(super) struct Setup {
     /// The incarnation's position in the trace.
     pub(super) position: Stamp,
+    /// Whether the run records a trace.
     pub(super) is_recorded: bool,
     /// The keys of the random streams for `Host::draw` and for `select!`. They do not reveal the
     /// seed, and with it the faults.
