@@ -1,5 +1,8 @@
 //! Attacks: a few traps, each of which injects one kind of fault at one type of event, again and
 //! again.
+//!
+//! The durations and percentages in this file are tuning values. Changing one, or the order of the
+//! draws, changes the runs that seeds produce.
 
 use crate::Adversary;
 use crate::events::{EventType, Location, Occurrence, Trigger};
@@ -26,7 +29,7 @@ enum Disruption {
 /// Ends a disruption.
 type Undo = Box<dyn FnOnce(&Adversary)>;
 
-/// Whom a trap hits.
+/// The node that a trap's fault hits.
 #[derive(Clone, Copy, Debug)]
 enum Victim {
     /// The node at which the event happened.
@@ -42,7 +45,7 @@ struct Trap {
     /// `None` for a trap that springs at random times, at a random server.
     event: Option<EventType>,
     location: Location,
-    /// The maximum number of such events until the trap springs.
+    /// The trap springs after a random number of such events, up to this many.
     max_count: u64,
     /// The maximum delay of the fault, which lets some of the event's messages get through.
     max_delay_ms: u64,
@@ -72,7 +75,7 @@ const LOCAL_FAULTS: [Fault; 7] = [
     Fault::CutLink,
     Fault::Slow,
 ];
-/// Some faults are listed again, to make them more likely.
+/// The faults that hit several servers, and repeats of some local ones to make those more likely.
 const OTHER_FAULTS: [Fault; 7] = [
     Fault::PowerFailure,
     Fault::Blackout,
@@ -107,6 +110,7 @@ impl Adversary {
         if let Some(election) = self.target.election
             && self.dice.percent(20)
         {
+            // Each election follows a long blackout, so this attack needs more time.
             self.repeat_elections(election);
             duration_ms = 9_000;
         } else {
@@ -167,6 +171,8 @@ impl Adversary {
         race(self.events.next(trigger), self.sleep_ms(max_ms)).await;
     }
 
+    /// Draws the behaviour of all links: reliable, lossy, with varying delays only, or with very
+    /// late replies. If the target allows it, some links also duplicate requests.
     fn draw_link(&self) -> Link {
         let lossy_link = Link::unreliable();
         let jitter = Link { lose_requests: 0, lose_replies: 0, ..lossy_link.clone() };
@@ -176,6 +182,7 @@ impl Adversary {
         link.duplicating(duplicates)
     }
 
+    /// Draws one of these faults, but no crash if the target's servers cannot be restarted.
     fn draw_fault(&self, faults: &[Fault]) -> Disruption {
         let mut faults = faults.to_vec();
         if self.target.restart.is_none() {
@@ -194,6 +201,7 @@ impl Adversary {
         }
     }
 
+    /// Draws one of the target's milestones or, if it has none, any type of event seen so far.
     pub(crate) fn draw_milestone(&self) -> EventType {
         match &self.target.milestones[..] {
             [] => self.dice.pick(&self.events.seen_types()),
@@ -236,7 +244,7 @@ impl Adversary {
     /// Draws a trap. Values are listed several times to make them more likely.
     fn draw_trap(&self, disruption: Disruption) -> Trap {
         let dice = &self.dice;
-        let max_ms = self.dice.pick(&[100, 100, 700, 700, 1_500, 1_500, 1_500, 4_500]);
+        let max_ms = dice.pick(&[100, 100, 700, 700, 1_500, 1_500, 1_500, 4_500]);
         Trap {
             event: Some(self.draw_event()),
             location: if self.target.election.is_some() && dice.percent(50) {
@@ -250,18 +258,18 @@ impl Adversary {
             victim: dice.pick(&[Victim::Node, Victim::Node, Victim::Node, Victim::Peer]),
             duration_ms: max_ms / 3..=max_ms,
             pause_ms: max_ms / 6..=max_ms,
-            end: dice.percent(30).then(|| self.draw_event()),
+            end: if dice.percent(30) { Some(self.draw_event()) } else { None },
         }
     }
 
     /// Starts the task that springs a trap until the attack ends.
     fn arm_trap(&self, trap: Trap) {
         let adversary = self.clone();
-        let attack = self.attacks.get();
+        let attack_number = self.ended_attacks.get();
         let task = async move {
             loop {
                 let occurrence = adversary.await_trigger(&trap).await;
-                if adversary.attacks.get() != attack {
+                if adversary.ended_attacks.get() != attack_number {
                     return;
                 }
                 let duration_ms = adversary.dice.draw(trap.duration_ms.clone());
@@ -342,7 +350,7 @@ impl Adversary {
     /// Undoes a disruption after `duration_ms` or at the event `end`, unless the attack ends first.
     fn schedule_undo(&self, undo: Undo, end: Option<EventType>, duration_ms: u64) {
         let adversary = self.clone();
-        let attack = self.attacks.get();
+        let attack_number = self.ended_attacks.get();
         let task = async move {
             match end {
                 Some(event) => {
@@ -351,7 +359,7 @@ impl Adversary {
                 }
                 None => adversary.sleep_ms(duration_ms).await,
             }
-            if adversary.attacks.get() == attack {
+            if adversary.ended_attacks.get() == attack_number {
                 undo(&adversary);
             }
         };

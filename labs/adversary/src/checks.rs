@@ -14,7 +14,7 @@ use tracecheck_judge::Witness;
 
 const DESIGN_SOURCE: &str = "the course's design";
 
-/// One to each of five servers every 10 ms.
+/// The request rate that a node may sustain: one to each of five servers every 10 ms.
 const MAX_REQUESTS_PER_S: u64 = 500;
 
 #[derive(Default)]
@@ -30,7 +30,8 @@ pub(crate) struct Checks {
 #[derive(Clone)]
 pub struct Task {
     node: Node,
-    /// The task owns the text, so it is gone when the task has returned or its node has crashed.
+    /// Describes what the node was asked to do. The running task owns this text, so the reference
+    /// also shows whether the task is alive: it dangles once the task returns or its node crashes.
     request: Weak<str>,
     started_at: Duration,
 }
@@ -52,10 +53,15 @@ struct Load {
 
 /// Describes how a node's load has grown in a steady state of `ms`, if it has grown too much.
 fn describe_growth(node: Node, early: &Load, late: &Load, ms: u64) -> Option<String> {
+    // Allow twice the tasks and three times the requests. The added slack, 3 tasks and 100 requests
+    // per second of a sample, keeps a nearly idle node from failing.
     let sample_ms = ms / 6;
-    if late.tasks > 2 * early.tasks + 3 {
+    let max_tasks = 2 * early.tasks + 3;
+    let max_requests = 3 * early.requests + sample_ms / 10;
+
+    if late.tasks > max_tasks {
         Some(format!("the number of tasks of {node} grew from {} to {}", early.tasks, late.tasks))
-    } else if late.requests > 3 * early.requests + ms / 60 {
+    } else if late.requests > max_requests {
         Some(format!(
             "the requests of {node} grew from {} to {} in {sample_ms} ms",
             early.requests, late.requests
@@ -78,6 +84,8 @@ impl Adversary {
             if let Some(failure) = self.checks.failure.take() {
                 return Poll::Ready(Err(failure));
             }
+
+            // A failure that is reported during this poll takes precedence over the result.
             let result = scenario.as_mut().poll(context);
             match self.checks.failure.take() {
                 Some(failure) => Poll::Ready(Err(failure)),
@@ -151,8 +159,10 @@ impl Adversary {
     }
 
     fn last_record(&self, node: Node) -> Vec<Witness> {
-        let at = self.sim.recorder(node).and_then(|recorder| recorder.last());
-        at.map(|at| Witness { at, note: format!("the last event of {node}") }).into_iter().collect()
+        match self.sim.recorder(node).and_then(|recorder| recorder.last()) {
+            Some(at) => vec![Witness { at, note: format!("the last event of {node}") }],
+            None => Vec::new(),
+        }
     }
 
     /// Returns the number of requests that these nodes have sent over links that are not cut.
@@ -161,6 +171,7 @@ impl Adversary {
         requests.iter().filter(|(node, _)| is_selected(*node)).map(|(_, count)| count).sum()
     }
 
+    /// Lets `ms` pass, and returns each node's load during that time.
     async fn measure(&self, ms: u64) -> SortedMap<Node, Load> {
         let before = self.messages.requests.borrow().clone();
         let end = self.sim.now() + Duration::from_millis(ms);
@@ -168,6 +179,8 @@ impl Adversary {
         for (node, tasks) in self.sim.tasks().iter().filter(|(node, _)| *node != Node::Run) {
             loads.insert(*node, Load { requests: 0, tasks: *tasks });
         }
+
+        // Count the tasks about eight times, and keep the lowest count.
         while self.sim.now() < end {
             self.sleep_ms(ms / 8).await;
             let tasks = self.sim.tasks();

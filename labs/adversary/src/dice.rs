@@ -18,7 +18,7 @@ impl Dice {
         self.0.borrow_mut().draw(range)
     }
 
-    /// Returns true in so many of 100 cases.
+    /// Returns true with this probability, in percent.
     pub fn percent(&self, percent: u64) -> bool {
         self.draw(0..=99) < percent
     }

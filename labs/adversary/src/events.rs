@@ -11,7 +11,8 @@ use std::task::{Poll, Waker};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EventType {
     action: Action,
-    /// The kind of message, or 0.
+    /// Distinguishes events with the same action: the kind of message, or a hash of the name of a
+    /// method or a logged event. It is below 32, and 0 for actions that are not subdivided.
     detail: u8,
 }
 
@@ -29,12 +30,12 @@ pub(crate) struct Occurrence {
     pub(crate) peer: Option<Node>,
 }
 
-/// Where events count.
+/// The nodes whose events count towards a trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Location {
     Anywhere,
     Node(Node),
-    /// Any server that believes to be the leader.
+    /// Any server that believes that it is the leader.
     Leader,
 }
 
@@ -96,25 +97,29 @@ pub(crate) struct Events {
 #[derive(Default)]
 struct ActionState {
     /// A bit for each detail of this action that is in `seen_types`.
-    details: u32,
+    seen_details: u32,
     pending_triggers: Vec<(Trigger, Reaction)>,
 }
 
 /// Hashes the leading words of a name to one of the 32 details. Names with the same hash count as
 /// the same type.
 fn name_detail(name: &str) -> u8 {
+    const MULTIPLIER: u32 = 31;
+    /// The largest prime below 2^16. It keeps the hash from overflowing.
+    const MODULUS: u32 = 65_521;
+
     let mut hash = 0_u32;
     for byte in name.bytes() {
         if !byte.is_ascii_alphabetic() && !b" _".contains(&byte) {
             break;
         }
-        hash = (hash * 31 + u32::from(byte)) % 65_521;
+        hash = (hash * MULTIPLIER + u32::from(byte)) % MODULUS;
     }
     (hash % u32::BITS) as u8
 }
 
 /// Returns an event's [detail](EventType::detail), and the other node that it concerns.
-fn describe(event: &Event) -> (u8, Option<Node>) {
+fn detail_and_peer(event: &Event) -> (u8, Option<Node>) {
     match event {
         Event::Send { kind, to: peer, .. } | Event::Recv { kind, from: peer, .. } => {
             (*kind as u8, Some((*peer).into()))
@@ -146,11 +151,13 @@ impl Events {
             return;
         }
 
-        let (detail, peer) = describe(&record.event);
+        let (detail, peer) = detail_and_peer(&record.event);
         let event = EventType { action: record.event.action(), detail };
         self.with_state(event, |state| {
-            if state.details & (1 << detail) == 0 {
-                state.details |= 1 << detail;
+            // Remember the type when it first occurs.
+            let bit = 1 << detail;
+            if state.seen_details & bit == 0 {
+                state.seen_details |= bit;
                 self.seen_types.borrow_mut().push(event);
             }
 
@@ -204,6 +211,7 @@ impl Events {
                     latch.release();
                     false
                 }
+                // A waiting task holds the other reference.
                 Reaction::Wake(alarm) => Rc::strong_count(alarm) > 1,
             });
         }

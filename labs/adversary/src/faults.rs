@@ -19,7 +19,7 @@ pub(crate) enum Fault {
     Deafen,
     /// The victim can receive, but not send.
     Mute,
-    /// The victim cannot reach one other server.
+    /// The link between the victim and one other server is cut, in both directions.
     CutLink,
     /// The victim and some others are cut off from the rest of their group.
     Partition,
@@ -38,8 +38,15 @@ pub(crate) enum Damage {
     Cut(Server, Server),
     /// The link from the first server to the second is slow.
     Slow(Server, Server),
-    /// The server counts as faulty.
-    Blame(Server),
+    /// The server counts as faulty for the fault model. This has no effect on the simulation.
+    Faulty(Server),
+}
+
+/// The effects of a fault that has not been injected yet.
+struct FaultPlan {
+    damages: Vec<Damage>,
+    /// The servers that would count as faulty.
+    victims: Vec<Server>,
 }
 
 #[derive(Default)]
@@ -54,11 +61,15 @@ const NANOSECONDS_PER_MS: u64 = 1_000_000;
 
 /// Returns both directions of the links between two sets of servers.
 fn links(left: &[Server], right: &[Server], damage: fn(Server, Server) -> Damage) -> Vec<Damage> {
-    let pairs = left.iter().flat_map(|left| right.iter().map(move |right| (*left, *right)));
-    pairs
-        .filter(|(left, right)| left != right)
-        .flat_map(|(left, right)| [damage(left, right), damage(right, left)])
-        .collect()
+    let mut damages = Vec::new();
+    for &one in left {
+        for &other in right {
+            if one != other {
+                damages.extend([damage(one, other), damage(other, one)]);
+            }
+        }
+    }
+    damages
 }
 
 impl Adversary {
@@ -70,7 +81,7 @@ impl Adversary {
     /// Injects a fault. `peer` is the other end of a single link. Returns what
     /// [`repair`](Self::repair) undoes.
     pub(crate) fn inject(&self, fault: Fault, victim: Server, peer: Option<Server>) -> Vec<Damage> {
-        let (mut damages, victims) = self.plan_damages(fault, victim, peer);
+        let FaultPlan { mut damages, victims } = self.plan_damages(fault, victim, peer);
 
         // If the fault model does not allow so many victims, try the same fault with only one.
         if !self.allows(fault, &victims) {
@@ -81,20 +92,15 @@ impl Adversary {
             };
         }
 
-        damages.extend(victims.into_iter().map(Damage::Blame));
+        damages.extend(victims.into_iter().map(Damage::Faulty));
         for damage in &damages {
             self.apply_damage(*damage);
         }
         damages
     }
 
-    /// Returns the damages that a fault would cause, and the servers that would count as faulty.
-    fn plan_damages(
-        &self,
-        fault: Fault,
-        victim: Server,
-        peer: Option<Server>,
-    ) -> (Vec<Damage>, Vec<Server>) {
+    /// Returns what a fault would do, without doing it.
+    fn plan_damages(&self, fault: Fault, victim: Server, peer: Option<Server>) -> FaultPlan {
         let group = self.group_of(victim).unwrap_or_default();
         let others: Vec<Server> = group.iter().copied().filter(|other| *other != victim).collect();
         let peer = peer.filter(|peer| others.contains(peer));
@@ -140,17 +146,17 @@ impl Adversary {
             }
             Fault::Slow => links(&[victim], &others, Damage::Slow),
         };
-        (damages, victims)
+        FaultPlan { damages, victims }
     }
 
     pub(crate) fn is_faulty(&self, server: Server) -> bool {
-        self.faults.active.borrow().contains_key(&Damage::Blame(server))
+        self.faults.active.borrow().contains_key(&Damage::Faulty(server))
     }
 
     fn apply_damage(&self, damage: Damage) {
         *self.faults.active.borrow_mut().get_or_default(damage) += 1;
         match damage {
-            Damage::Blame(_) => {}
+            Damage::Faulty(_) => {}
             Damage::Down(server) => self.sim.crash(server.into()),
             Damage::Paused(server) => self.sim.pause(server),
             Damage::Cut(from, to) => self.sim.cut(from, to),
@@ -178,7 +184,7 @@ impl Adversary {
 
     fn undo(&self, damage: Damage) {
         match damage {
-            Damage::Blame(_) => {}
+            Damage::Faulty(_) => {}
             Damage::Down(server) => self.restart(server),
             Damage::Paused(server) => self.sim.resume(server),
             Damage::Cut(from, to) => self.sim.heal(from, to),
@@ -198,7 +204,7 @@ impl Adversary {
 
     /// Ends all faults, and delivers the messages that are held.
     pub fn heal(&self) {
-        self.attacks.set(self.attacks.get() + 1);
+        self.ended_attacks.set(self.ended_attacks.get() + 1);
         self.sim.links(&Link::reliable());
         self.messages.clear();
         for (damage, _) in self.faults.active.take().iter() {

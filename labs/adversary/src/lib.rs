@@ -39,6 +39,9 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 
+/// The interval at which [`Adversary::wait_until`] checks its condition.
+const POLL_INTERVAL_MS: u64 = 5;
+
 /// What the adversary may do to a system.
 pub struct Target {
     /// The servers, in the groups that replicate with each other.
@@ -51,7 +54,7 @@ pub struct Target {
     pub election: Option<Action>,
     /// Starts a server that has crashed; `None` if servers must not crash.
     pub restart: Option<Box<dyn Fn(Server)>>,
-    /// Whether requests may arrive twice.
+    /// Whether the adversary may duplicate requests, so that they arrive twice.
     pub repeats: bool,
 }
 
@@ -71,7 +74,7 @@ pub struct State {
     model: RefCell<FaultModel>,
     /// The number of attacks that have ended. A task of an attack does nothing once this has
     /// changed.
-    attacks: Cell<u32>,
+    ended_attacks: Cell<u32>,
 }
 
 impl Deref for Adversary {
@@ -94,8 +97,10 @@ impl Adversary {
             messages: Messages::default(),
             checks: Checks::default(),
             model: RefCell::default(),
-            attacks: Cell::new(0),
+            ended_attacks: Cell::new(0),
         }));
+
+        // Follow every record, without ever stopping the run, and decide the fate of every message.
         let watcher = adversary.clone();
         sim.watch(move |record| {
             watcher.events.observe(record);
@@ -111,7 +116,7 @@ impl Adversary {
     pub async fn wait_until(&self, ms: u64, condition: &dyn Fn() -> bool) -> bool {
         let end = self.sim.now() + Duration::from_millis(ms);
         while !condition() && self.sim.now() < end {
-            self.sleep_ms(5).await;
+            self.sleep_ms(POLL_INTERVAL_MS).await;
         }
         condition()
     }

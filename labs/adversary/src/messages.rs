@@ -101,11 +101,11 @@ impl Messages {
     }
 
     pub(crate) fn clear(&self) {
-        self.rules.take();
-        self.held_twice_percent.take();
+        self.rules.borrow_mut().clear();
+        self.held_twice_percent.set(0);
     }
 
-    fn count(&self, caller: Node, method: MessageType) {
+    fn count_request(&self, caller: Node, method: MessageType) {
         *self.requests.borrow_mut().get_or_default(caller) += 1;
         let mut methods = self.methods.borrow_mut();
         match methods.iter_mut().find(|(known_method, _)| *known_method == method) {
@@ -122,7 +122,7 @@ impl Adversary {
         let (caller, callee) = if kind.is_reply { (to, from) } else { (from, to) };
         let call = Call { caller, callee, method: MessageType { is_reply: false, ..kind } };
         if !kind.is_reply {
-            self.messages.count(caller, call.method);
+            self.messages.count_request(caller, call.method);
         }
 
         // Also hold some replies to held requests. Such a reply is recent, but is about an old
@@ -216,8 +216,10 @@ impl Adversary {
             // Hit a larger share of a rare method's messages, so that it is affected at all. A
             // method is frequent if it makes up more than a fifth of the calls.
             let is_frequent = 5 * count > total;
-            let share = if is_frequent { 15 } else { 40 };
-            let percent = if rule.fault == MessageFault::Repeat { 2 * share } else { share };
+            let base_percent = if is_frequent { 15 } else { 40 };
+            // Double that for duplicates, since the original message still arrives.
+            let percent =
+                if rule.fault == MessageFault::Repeat { 2 * base_percent } else { base_percent };
             self.messages.add(
                 Rule { method: Some(method), percent, release: None, ..rule },
                 Scope::default(),
