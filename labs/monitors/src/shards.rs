@@ -13,6 +13,9 @@ use scenario::{Expectation, unmet};
 use std::collections::BTreeSet;
 use tracecheck_judge::Witness;
 
+/// Maximum length of an operation's description in a report.
+const MAX_CALL_CHARS: usize = 40;
+
 /// What a client has done for its last operation.
 pub struct Attempts {
     op: Op,
@@ -22,7 +25,7 @@ pub struct Attempts {
     /// How often a group has answered that it does not serve the shard.
     pub refusals: u32,
     /// How often the client has read the layout.
-    reads: u32,
+    layout_reads: u32,
     pub is_executed: bool,
 }
 
@@ -60,6 +63,8 @@ fn group_of(node: Node) -> Option<GroupId> {
 
 impl Observer {
     pub fn observe(&mut self, record: &Record) {
+        // Pass the record to its group's ballots. A crash is recorded by the simulation, but
+        // belongs to the server that crashed.
         let node = record.at.node;
         let subject = match record.event {
             Event::Crash { server_id } => server_id.into(),
@@ -89,14 +94,16 @@ impl Observer {
                     at: record.at,
                     contacted_groups: Vec::new(),
                     refusals: 0,
-                    reads: 0,
+                    layout_reads: 0,
                     is_executed: false,
                 };
                 self.clients.insert(node, attempts);
             }
             Event::KvSend { kind: KvKind::Request, to, .. } => {
-                if let Some(attempts) = self.clients.get_mut(&node) {
-                    attempts.contacted_groups.extend(group_of(*to));
+                if let Some(attempts) = self.clients.get_mut(&node)
+                    && let Some(group) = group_of(*to)
+                {
+                    attempts.contacted_groups.push(group);
                 }
             }
             Event::LayoutStored { by, layout } => {
@@ -119,7 +126,7 @@ impl Observer {
             }
             Event::LayoutRead { .. } => {
                 if let Some(attempts) = self.clients.get_mut(&node) {
-                    attempts.reads += 1;
+                    attempts.layout_reads += 1;
                 }
             }
             Event::Executed { op, outcome, .. } if outcome.is_ok() => {
@@ -205,7 +212,7 @@ impl Observer {
     /// Returns a client's last operation as text, and the record of its invocation.
     pub fn operation(&self, client: Node) -> (String, Vec<Witness>) {
         let Attempts { op, call, at, .. } = self.attempts(client);
-        let call: String = call.to_string().chars().take(40).collect();
+        let call: String = call.to_string().chars().take(MAX_CALL_CHARS).collect();
         (format!("{op} (`{call}`)"), vec![Witness { at: *at, note: "the operation".to_owned() }])
     }
 
@@ -224,7 +231,7 @@ impl Observer {
 
     /// Returns why a client's last operation had no result, and what should have happened.
     fn diagnose_operation(&self, client: Node, layout: &Layout) -> (String, &'static str) {
-        let Attempts { call, contacted_groups, reads, .. } = self.attempts(client);
+        let Attempts { call, contacted_groups, layout_reads, .. } = self.attempts(client);
         let shard = shard_of(call.key());
 
         match self.serving(shard) {
@@ -240,7 +247,7 @@ impl Observer {
                 "The client should retry until its time is up, and return the first result that it \
                  gets.",
             ),
-            Some(group) if *reads == 0 => (
+            Some(group) if *layout_reads == 0 => (
                 format!(
                     "the client never asked {group}, which serves shard {shard}, and did not read \
                      the layout again"

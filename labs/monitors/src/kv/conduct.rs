@@ -40,7 +40,7 @@ struct Queue {
     /// Oldest first.
     waiting: Vec<WaitingRequest>,
     /// When the server last knew of a coordinator.
-    coordinator_ns: Option<u64>,
+    coordinator_known_ns: Option<u64>,
     /// When the server last resumed after a pause.
     resumed_ns: u64,
 }
@@ -145,7 +145,7 @@ impl Queue {
     fn observe(&mut self, server: Server, record: &Record, limits: Limits) -> ScenarioResult {
         let now = record.t_ns;
         if record.state.is_some_and(|state| state.leader_id.is_some()) {
-            self.coordinator_ns = Some(now);
+            self.coordinator_known_ns = Some(now);
         }
         self.check_waiting_time(server, now, limits.no_quorum)?;
         self.check_length(server, now, limits.waiting)?;
@@ -202,8 +202,8 @@ impl Queue {
 
     /// Checks that at most `limit` clients' requests wait, apart from those that have just arrived.
     fn check_length(&self, server: Server, now: u64, limit: usize) -> ScenarioResult {
-        let mut earlier = self.client_requests().filter(|request| request.since_ns < now);
-        let Some(excess) = earlier.nth(limit) else { return Ok(()) };
+        let mut waiting = self.client_requests().filter(|request| request.since_ns < now);
+        let Some(excess) = waiting.nth(limit) else { return Ok(()) };
         excess.fail(
             format!(
                 "{server} keeps {} waiting, in addition to {limit} earlier requests.",
@@ -229,15 +229,17 @@ impl Queue {
 
     /// Checks that the server does not refuse a client's request at once without a reason.
     fn check_refusal(&self, server: Server, op: Op, now: u64, limit: usize) -> ScenarioResult {
-        // With several copies of the request, the trace does not show which one was refused.
+        // Check only a client's request that has just arrived. With several copies of the request,
+        // the trace does not show which one was refused.
         let mut copies = self.waiting.iter().filter(|request| request.op == op);
         let (Some(request), None) = (copies.next(), copies.next()) else { return Ok(()) };
         if request.is_forwarded || request.since_ns != now {
             return Ok(());
         }
 
+        // A full queue is a reason, and so is having known no coordinator in the last second.
         let is_full = self.waiting.len() > limit;
-        let had_coordinator = self.coordinator_ns.is_some_and(|ns| now - ns < SECOND_NS);
+        let had_coordinator = self.coordinator_known_ns.is_some_and(|ns| now - ns < SECOND_NS);
         if is_full || !had_coordinator {
             return Ok(());
         }

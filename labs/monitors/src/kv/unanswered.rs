@@ -6,6 +6,8 @@ use raftlab_types::sorted::SortedMap;
 use scenario::{Expectation, unmet};
 use tracecheck_judge::Witness;
 
+const DESIGN_SOURCE: &str = "the course's design";
+
 /// The operations that have not received a response yet.
 #[derive(Default)]
 pub struct Unanswered {
@@ -15,14 +17,21 @@ pub struct Unanswered {
 /// An operation whose client is still waiting for a response.
 #[derive(Default)]
 struct PendingOp {
-    /// The servers that have received the operation but not responded, in order of arrival.
-    pending_servers: Vec<(Server, Stamp)>,
+    /// The requests for this operation that servers have not answered, oldest first.
+    arrivals: Vec<Arrival>,
     refusals: SortedMap<Server, Refusals>,
     /// The log index at which each server executed it.
     executed: SortedMap<Server, Index>,
     /// The record in which the client received a response, unless it has sent the request again
     /// since.
     response: Option<Stamp>,
+}
+
+/// A server's receipt of a request.
+#[derive(Clone, Copy)]
+struct Arrival {
+    server: Server,
+    at: Stamp,
 }
 
 /// One server's refusals of one operation.
@@ -60,14 +69,14 @@ impl Unanswered {
     fn observe_server(&mut self, server: Server, record: &Record) {
         match &record.event {
             Event::KvRecv { kind: KvKind::Request | KvKind::Forward, op, .. } => {
-                self.pending.get_or_default(*op).pending_servers.push((server, record.at));
+                self.pending.get_or_default(*op).arrivals.push(Arrival { server, at: record.at });
             }
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, op, .. } => {
                 let Some(pending) = self.pending.get_mut(op) else { return };
                 if let Some(index) =
-                    pending.pending_servers.iter().position(|(other, _)| *other == server)
+                    pending.arrivals.iter().position(|arrival| arrival.server == server)
                 {
-                    pending.pending_servers.remove(index);
+                    pending.arrivals.remove(index);
                 }
             }
             Event::GetResult { op, outcome } | Event::PutResult { op, outcome } => {
@@ -82,7 +91,7 @@ impl Unanswered {
             // The requests that a server had received before a crash are gone.
             Event::ServerStart { .. } => {
                 for pending in self.pending.values_mut() {
-                    pending.pending_servers.retain(|(other, _)| *other != server);
+                    pending.arrivals.retain(|arrival| arrival.server != server);
                 }
             }
             Event::Executed { op, index, .. } => {
@@ -102,7 +111,7 @@ impl Unanswered {
         }
         let (op, pending) = self.pending.iter().next()?;
         Some(unmet(
-            "the course's design",
+            DESIGN_SOURCE,
             format!(
                 "The client of {op} has received a response, but has neither returned nor retried."
             ),
@@ -119,8 +128,8 @@ impl Unanswered {
         }
 
         let (op, pending) =
-            self.pending.iter().find(|(_, pending)| !pending.pending_servers.is_empty())?;
-        let (server, at) = *pending.pending_servers.last()?;
+            self.pending.iter().find(|(_, pending)| !pending.arrivals.is_empty())?;
+        let Arrival { server, at } = *pending.arrivals.last()?;
 
         let count = self.pending.iter().len();
         let suffix = if count > 1 {
@@ -135,7 +144,7 @@ impl Unanswered {
             None => (format!("received {op}"), "executed or forwarded it, and responded"),
         };
         Some(unmet(
-            "the course's design",
+            DESIGN_SOURCE,
             format!(
                 "{server} {progress}, and had not responded to that request when the clients' \
                  last {within_ms} ms were over.{suffix}"
@@ -164,7 +173,7 @@ impl Unanswered {
             return None;
         }
         Some(unmet(
-            "the course's design",
+            DESIGN_SOURCE,
             format!(
                 "{server} refused {op} {count} times, and its client still had no result when the \
                  clients' last {within_ms} ms were over."

@@ -86,6 +86,7 @@ impl Ballots {
     pub fn explain(&self, candidates: &[Server], mut failure: Expectation) -> Expectation {
         let has_leader = candidates.iter().any(|server| self.leaders.contains_key(server));
         let attempts = self.by_candidate.iter().filter(|(server, _)| candidates.contains(server));
+        // Prefer the highest term, then the most votes, then the latest reply.
         let best = attempts
             .max_by_key(|(_, ballot)| (ballot.term, ballot.granted.len(), ballot.replied_ns));
         if !has_leader && let Some((candidate, ballot)) = best {

@@ -10,7 +10,8 @@ use tracecheck_judge::Witness;
 const NANOSECONDS_PER_MS: u64 = 1_000_000;
 /// The shortest election timeout in the labs' configuration.
 const MIN_TIMEOUT_MS: u64 = 300;
-/// Over three times the longest election timeout, and the interval of the quorum check.
+/// How long a server may go without hearing from a leader, or a leader from a quorum. This is over
+/// three times the longest election timeout, which is also the interval of the quorum check.
 const MAX_SILENCE_MS: u64 = 2_000;
 /// This many equal election timeouts in a row show that they are not random.
 const MAX_EQUAL_TIMEOUTS: u32 = 8;
@@ -49,11 +50,18 @@ struct Probe {
     steps_back: u32,
 }
 
+/// An event after which a server must restart its election timer.
+struct RequiredReset {
+    when: TimedStamp,
+    /// Completes the phrase "after …".
+    reason: &'static str,
+}
+
 /// What is known about a server since it last started or resumed.
 struct ServerState {
     state: State,
-    /// The last event that had to restart the election timer, and a phrase that describes it.
-    required_reset: Option<(TimedStamp, &'static str)>,
+    /// The last event that had to restart the election timer.
+    required_reset: Option<RequiredReset>,
     /// The last event that was allowed to restart it.
     allowed_reset: TimedStamp,
     /// When each server last replied to this one while it was the leader.
@@ -214,7 +222,8 @@ impl ServerState {
 
         match kind {
             Kind::AppendRequest | Kind::InstallRequest if term >= before.term => {
-                self.required_reset = Some((now, "it heard from its leader"));
+                self.required_reset =
+                    Some(RequiredReset { when: now, reason: "it heard from its leader" });
                 self.allowed_reset = now;
                 if state.role != Role::Follower || state.leader_id != Some(from) {
                     let message = format!(
@@ -246,12 +255,14 @@ impl ServerState {
                 self.replies.insert(from, now);
             }
             Kind::VoteRequest if has_voted_for_sender && has_vote_changed => {
-                self.required_reset = Some((now, "it granted its vote"));
+                self.required_reset =
+                    Some(RequiredReset { when: now, reason: "it granted its vote" });
             }
             _ => {}
         }
 
-        // Granting the same vote again may restart the timer, but does not have to.
+        // Allow a restart of the timer after any vote for the sender, even a repeated one, and
+        // after a message that transfers leadership to this server.
         if has_voted_for_sender || payload == Some(Says::Successor) {
             self.allowed_reset = now;
         }
@@ -261,7 +272,8 @@ impl ServerState {
     /// Checks that the election timer has not fired too soon after the server had to restart it.
     fn check_timeout(&mut self, server: Server, now: TimedStamp) -> ScenarioResult {
         self.allowed_reset = now;
-        let Some((reset, reason)) = self.required_reset.take() else { return Ok(()) };
+        let required_reset = self.required_reset.take();
+        let Some(RequiredReset { when: reset, reason }) = required_reset else { return Ok(()) };
         let ms = now.ms_since(reset);
         if ms >= MIN_TIMEOUT_MS {
             return Ok(());
@@ -323,7 +335,7 @@ impl ServerState {
             ));
         }
 
-        // The leader itself is part of the quorum.
+        // Count the servers that have replied recently. With the leader, they must be a majority.
         let recent_replies =
             self.replies.iter().filter(|(_, reply)| now.ms_since(*reply) <= MAX_SILENCE_MS).count();
         if 2 * (recent_replies + 1) > voters {

@@ -41,10 +41,9 @@ impl Configurations {
             }
             Event::CoordCommit { index, entry_term, .. } if *index > self.commit_index => {
                 self.commit_index = *index;
-                let committed = self.appended.get(&(*index, *entry_term)).cloned();
-                self.committed.extend(
-                    committed.map(|committed| Configuration { at: Some(record.at), ..committed }),
-                );
+                if let Some(appended) = self.appended.get(&(*index, *entry_term)) {
+                    self.committed.push(Configuration { at: Some(record.at), ..appended.clone() });
+                }
             }
             _ => {}
         }

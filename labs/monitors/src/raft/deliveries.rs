@@ -10,9 +10,13 @@ use labrpc::{decode, encode};
 use raftlab_types::sorted::SortedMap;
 use scenario::{Expectation, unmet};
 
+/// Reports show only this much of a command.
+const MAX_SHOWN_BYTES: usize = 12;
+
 /// The deliveries to all servers in a cluster.
 #[derive(Default)]
 pub struct Deliveries {
+    /// The set of all proposed commands.
     proposals: SortedMap<Vec<u8>, ()>,
     /// The commands, in delivery order.
     order: Vec<Vec<u8>>,
@@ -84,27 +88,27 @@ impl Deliveries {
     /// Checks that a command was proposed, and that no other command was delivered at its position,
     /// which counts from 1. The first delivery at a position defines the order.
     fn compare(&mut self, server: Server, position: usize, command: &[u8]) {
-        let first = self.order.get(position - 1);
+        let agreed = self.order.get(position - 1);
         let message = if !self.proposals.contains_key(command) {
             format!(
                 "{server} received the command {}, which no client had proposed.",
                 show(command)
             )
-        } else if let Some(first) = first
-            && first != command
-        {
-            let first = show(first);
+        } else if let Some(agreed) = agreed {
+            if agreed == command {
+                return;
+            }
             format!(
-                "{server} received {} as command {position}, but another server received {first} \
-                 at that position.",
-                show(command)
+                "{server} received {} as command {position}, but another server received {} at \
+                 that position.",
+                show(command),
+                show(agreed)
             )
         } else {
-            if first.is_none() {
-                self.order.push(command.to_vec());
-            }
+            self.order.push(command.to_vec());
             return;
         };
+
         let expected = "All servers should receive the same commands in the same order (State \
                         Machine Safety).";
         self.first_error
@@ -152,8 +156,8 @@ impl Deliveries {
 
 /// Formats a command for a report.
 pub fn show(command: &[u8]) -> String {
-    let text = String::from_utf8_lossy(&command[..command.len().min(12)]).into_owned();
-    if command.len() > 12 {
+    let text = String::from_utf8_lossy(&command[..command.len().min(MAX_SHOWN_BYTES)]).into_owned();
+    if command.len() > MAX_SHOWN_BYTES {
         format!("\"{text}…\" ({} bytes)", command.len())
     } else {
         format!("\"{text}\"")

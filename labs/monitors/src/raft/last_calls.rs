@@ -1,7 +1,7 @@
 //! Remembers each leader's last call with entries or a snapshot chunk, and how it ended. If a
 //! follower stays behind, that call is where replication stopped.
 
-use labrpc::schema::{Event, Index, Kind, Record, Says, Server, Stamp, Term};
+use labrpc::schema::{EntryId, Event, Index, Kind, Record, Says, Server, Stamp, Term};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_judge::Witness;
 
@@ -22,9 +22,15 @@ pub struct LastCall {
     payload: Payload,
     /// The last reply that accepted or rejected such a payload. The trace does not link a reply to
     /// its call, so a rejection may belong to another one.
-    reply: Option<(Stamp, Says)>,
+    reply: Option<Reply>,
     /// The last reply of any kind since the call.
     last_contact: Option<Stamp>,
+}
+
+#[derive(Clone, Copy)]
+struct Reply {
+    at: Stamp,
+    says: Says,
 }
 
 #[derive(Clone, Copy)]
@@ -37,8 +43,8 @@ impl LastCalls {
     pub fn observe(&mut self, server: Server, record: &Record) {
         let (follower, term, payload) = match record.event {
             Event::AppendEntry { to, term, ref entries, .. } => {
-                let Some(last) = entries.last() else { return };
-                (to, term, Payload::Entries { last: last.0 })
+                let Some(&EntryId(last, ..)) = entries.last() else { return };
+                (to, term, Payload::Entries { last })
             }
             Event::Send { to, term, says: Some(Says::Chunk { offset, .. }), .. } => {
                 (to, term, Payload::Chunk { offset })
@@ -73,7 +79,7 @@ impl LastCall {
             _ => false,
         };
         if is_relevant {
-            self.reply = Some((at, says));
+            self.reply = Some(Reply { at, says });
         }
     }
 
@@ -84,13 +90,13 @@ impl LastCall {
             Payload::Entries { last } => format!("entries up to {last}"),
             Payload::Chunk { offset } => format!("the snapshot chunk at byte {offset}"),
         };
-        let ending = match self.reply {
+        let ending = match self.reply.map(|reply| reply.says) {
             None => "and got no reply to that call".to_owned(),
-            Some((_, Says::Agree(_))) => format!("which {follower} acknowledged"),
-            Some((_, Says::Installed)) => {
+            Some(Says::Agree(_)) => format!("which {follower} acknowledged"),
+            Some(Says::Installed) => {
                 format!("and {follower} then reported the snapshot as installed")
             }
-            Some((_, Says::Received(bytes))) => {
+            Some(Says::Received(bytes)) => {
                 format!("and {follower} then reported {bytes} bytes received")
             }
             Some(_) => "and then received a rejection".to_owned(),
@@ -102,13 +108,17 @@ impl LastCall {
     /// A report shows the leader's fields at the last of them.
     pub fn witnesses(&self) -> Vec<Witness> {
         let follower = self.follower;
-        let reply = self.reply.map(|(at, _)| at);
-        let ending = if reply.is_some() { "" } else { "; no reply" };
+        let reply_at = self.reply.map(|reply| reply.at);
+        let ending = if reply_at.is_some() { "" } else { "; no reply" };
         let note = format!("the last data for {follower}{ending}");
 
         let mut witnesses = vec![Witness { at: self.at, note }];
-        witnesses.extend(reply.map(|at| Witness { at, note: "the reply".to_owned() }));
-        if let Some(at) = self.last_contact.filter(|at| Some(*at) != reply) {
+        if let Some(at) = reply_at {
+            witnesses.push(Witness { at, note: "the reply".to_owned() });
+        }
+        if let Some(at) = self.last_contact
+            && Some(at) != reply_at
+        {
             witnesses.push(Witness { at, note: format!("{follower}'s latest reply") });
         }
         witnesses

@@ -34,12 +34,19 @@ struct Hints {
     useless: u64,
 }
 
+/// One term of one incarnation of a leader. Later epochs compare as greater.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Epoch {
+    /// Increases with each restart.
+    incarnation: u32,
+    term: Term,
+}
+
 /// The messages from one leader to one follower.
 #[derive(Default)]
 struct Link {
-    /// The leader's incarnation, which each restart increases, and its term.
-    epoch: (u32, Term),
-    /// The indexes of the entries sent in that term.
+    epoch: Epoch,
+    /// The indexes of the entries sent in that epoch.
     sent: SortedMap<Index, ()>,
     /// For each message that has not been sent yet, its previous index if that is a guess.
     unsent_guesses: VecDeque<Option<Index>>,
@@ -52,7 +59,7 @@ impl Rejections {
         match record.event {
             // The leader creates a message.
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
-                let link = self.link(server, to, (record.at.inc, term));
+                let link = self.link(server, to, Epoch { incarnation: record.at.inc, term });
                 let is_guess = prev_index > 0 && !link.sent.contains_key(&prev_index);
                 link.unsent_guesses.push_back(if is_guess { Some(prev_index) } else { None });
                 for EntryId(index, ..) in entries {
@@ -61,7 +68,7 @@ impl Rejections {
             }
             // The leader sends its oldest unsent message.
             Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
-                let link = self.link(server, to, (record.at.inc, term));
+                let link = self.link(server, to, Epoch { incarnation: record.at.inc, term });
                 if let Some(Some(guess)) = link.unsent_guesses.pop_front() {
                     link.guesses.insert(record.at, guess);
                 }
@@ -87,12 +94,15 @@ impl Rejections {
                     hints.useless += 1;
                 }
             }
-            // A rejection caused by a stale term says nothing about the logs.
+            // The follower rejects a message of its own term. A rejection caused by a stale term
+            // would say nothing about the logs.
             Event::AppendReject { term, .. }
                 if record.state.is_some_and(|state| state.term == term) =>
             {
-                let guess = self.current_guess.get(&server).copied().flatten();
-                self.rejected.get_or_default((server, term)).extend(guess);
+                let rejected = self.rejected.get_or_default((server, term));
+                if let Some(Some(guess)) = self.current_guess.get(&server) {
+                    rejected.push(*guess);
+                }
             }
             _ => {}
         }
@@ -100,7 +110,7 @@ impl Rejections {
 
     /// Returns a leader's link for this incarnation and term. Unsent messages from earlier
     /// incarnations or terms are discarded, because they will never be sent.
-    fn link(&mut self, leader: Server, to: Server, epoch: (u32, Term)) -> &mut Link {
+    fn link(&mut self, leader: Server, to: Server, epoch: Epoch) -> &mut Link {
         let link = self.links.get_or_default((leader, to));
         if link.epoch < epoch {
             *link = Link { epoch, guesses: std::mem::take(&mut link.guesses), ..Link::default() };
