@@ -33,21 +33,19 @@ pub fn add(root: &Path, file: &Path) -> anyhow::Result<Vec<String>> {
     let context = || format!("cannot read the tests in {}", file.display());
     let text = tracecheck::text::read(file).with_context(context)?;
     let texts: BTreeMap<String, String> = serde_json::from_str(&text).with_context(context)?;
-    let record = tracecheck::text::read(root.join(kit_record::PATH))
+    let record_text = tracecheck::text::read(root.join(kit_record::PATH))
         .with_context(|| format!("this tree is not a starter: cannot read {}", kit_record::PATH))?;
     let mut record =
-        KitRecord::parse(&record).map_err(|error| anyhow!("{} {error}", kit_record::PATH))?;
+        KitRecord::parse(&record_text).map_err(|error| anyhow!("{} {error}", kit_record::PATH))?;
 
     let mut names = Vec::new();
     let mut files = Files::new();
     for (path, text) in texts {
         // Accept only a module's own file, and the files directly in its folder, which are tests.
-        let rest = MODULES.iter().find_map(|module| path.strip_prefix(module)).unwrap_or_default();
-        let name = rest.strip_prefix('/').filter(|name| !name.contains(['/', '\\', ':']));
-        ensure!(rest == ".rs" || name.is_some(), "{}: {path} is not a secret test", context());
-        if let Some(file_name) = name {
-            let (test, _) = file_name.split_once('.').unwrap_or((file_name, ""));
-            names.push(test.to_owned());
+        if let Some(name) = test_name(&path) {
+            names.push(name.to_owned());
+        } else {
+            ensure!(is_module_file(&path), "{}: {path} is not a secret test", context());
         }
 
         record.files.insert(path.clone(), kit_record::hash(text.as_bytes()));
@@ -58,4 +56,18 @@ pub fn add(root: &Path, file: &Path) -> anyhow::Result<Vec<String>> {
     files.insert(kit_record::PATH.to_owned(), record.to_text().into_bytes());
     files::write(&files, root)?;
     Ok(names)
+}
+
+fn is_module_file(path: &str) -> bool {
+    path.strip_suffix(".rs").is_some_and(|module| MODULES.contains(&module))
+}
+
+/// Returns the name of the test in a file, or `None` if the file is not directly in the folder of
+/// one of the [`MODULES`].
+fn test_name(path: &str) -> Option<&str> {
+    let (folder, file_name) = path.rsplit_once('/')?;
+    if !MODULES.contains(&folder) || file_name.contains(['\\', ':']) {
+        return None;
+    }
+    file_name.split('.').next()
 }

@@ -3,6 +3,9 @@
 use std::fmt;
 use std::process::ExitCode;
 
+const FAILURE_CODE: u8 = 1;
+const USAGE_CODE: u8 = 2;
+
 /// The error that ends a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CliError {
@@ -15,12 +18,17 @@ pub struct CliError {
 impl CliError {
     /// Returns an error with exit code 1: something failed.
     pub fn failed(message: impl fmt::Display) -> CliError {
-        CliError { code: 1, message: format!("{message:#}") }
+        CliError { code: FAILURE_CODE, message: format!("{message:#}") }
     }
 
     /// Returns an error with exit code 2: the command was used incorrectly.
     pub fn usage(message: impl fmt::Display) -> CliError {
-        CliError { code: 2, message: format!("{message:#}") }
+        CliError { code: USAGE_CODE, message: format!("{message:#}") }
+    }
+
+    /// Returns whether the command was used incorrectly.
+    pub(crate) fn is_usage(&self) -> bool {
+        self.code == USAGE_CODE
     }
 
     /// Returns the exit code for the process.
@@ -47,12 +55,12 @@ impl From<anyhow::Error> for CliError {
 /// because the unprinted output might have reported a failure.
 pub fn exit_quietly_when_output_closes() {
     const SIGPIPE_EXIT_CODE: i32 = 141;
-    let report = std::panic::take_hook();
+    let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.payload().downcast_ref::<String>().map_or("", String::as_str);
         if text.starts_with("failed printing to stdout") {
             std::process::exit(SIGPIPE_EXIT_CODE);
         }
-        report(panic);
+        default_hook(panic);
     }));
 }

@@ -41,8 +41,8 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
         arguments.bounds.iter().map(String::as_str).collect()
     };
 
-    // A violation in any exploration takes precedence over an incomplete one.
-    let mut code = 0;
+    let mut has_violation = false;
+    let mut is_incomplete = false;
     for bounds in selected {
         let (exploration, elapsed) = explore(&program, bounds, arguments)?;
         if arguments.format == Format::Human {
@@ -51,13 +51,18 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
             let description = preset.map(|preset| preset.sentence.as_str());
             print!("{}", render(&exploration, description, elapsed));
         }
-        if exploration.broken.is_some() {
-            code = 1;
-        } else if exploration.unfinished.is_some() && code == 0 {
-            code = INCOMPLETE_EXIT_CODE;
-        }
+        has_violation |= exploration.broken.is_some();
+        is_incomplete |= exploration.unfinished.is_some();
     }
-    Ok(ExitCode::from(code))
+
+    // A violation in any exploration takes precedence over an incomplete one.
+    Ok(if has_violation {
+        ExitCode::FAILURE
+    } else if is_incomplete {
+        ExitCode::from(INCOMPLETE_EXIT_CODE)
+    } else {
+        ExitCode::SUCCESS
+    })
 }
 
 fn runs_by_default(preset: &str) -> bool {
@@ -132,24 +137,24 @@ fn explore(
             bar.suspend(|| println!("{}", line.to_json()));
         }
         if let Line::Reached(reached) = line {
-            bar.set_message(progress(bounds, reached, start.elapsed()));
+            bar.set_message(describe_progress(bounds, reached, start.elapsed()));
         }
     });
     bar.finish_and_clear();
     Ok((exploration?, start.elapsed()))
 }
 
-fn progress(bounds: &str, progress: &ExplorationProgress, elapsed: Duration) -> String {
+fn describe_progress(bounds: &str, progress: &ExplorationProgress, elapsed: Duration) -> String {
     format!(
         "{bounds}: {} states, {} pending, depth {}, {} states/s",
         HumanCount(progress.states),
         HumanCount(progress.open),
         progress.depth,
-        HumanCount(rate(progress.states, elapsed))
+        HumanCount(states_per_second(progress.states, elapsed))
     )
 }
 
-fn rate(states: u64, elapsed: Duration) -> u64 {
+fn states_per_second(states: u64, elapsed: Duration) -> u64 {
     (states as f64 / elapsed.as_secs_f64().max(0.001)) as u64
 }
 
@@ -205,7 +210,7 @@ pub fn render(exploration: &ExploredLine, description: Option<&str>, elapsed: Du
         HumanCount(progress.changes)
     );
     row(&mut out, "seen", &size);
-    let speed = HumanCount(rate(progress.states, elapsed));
+    let speed = HumanCount(states_per_second(progress.states, elapsed));
     row(&mut out, "took", &format!("{:.1} s, {speed} states/s", elapsed.as_secs_f64()));
     if let Some((count, hash)) = &progress.observed {
         row(&mut out, "digest", &format!("{count} externally visible states, {hash}"));

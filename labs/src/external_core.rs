@@ -28,7 +28,11 @@ pub(crate) fn add_option(mut command: clap::Command) -> clap::Command {
 /// Runs this command again with the environment that its option asks for. Returns `None` if that is
 /// not necessary.
 pub fn restart_if_requested(matches: &ArgMatches) -> Option<Result<ExitCode, CliError>> {
-    let core = matches.subcommand()?.1.try_get_one::<String>(OPTION).ok()??;
+    // Only some commands have the option.
+    let (_, options) = matches.subcommand()?;
+    let Ok(Some(core)) = options.try_get_one::<String>(OPTION) else { return None };
+
+    // Do not restart again in the restarted process.
     if std::env::var_os(OPTION_VAR).is_some() && external::command() == Some(core) {
         return None;
     }
@@ -36,16 +40,16 @@ pub fn restart_if_requested(matches: &ArgMatches) -> Option<Result<ExitCode, Cli
 }
 
 fn restart(core: &str) -> Result<ExitCode, CliError> {
-    let error = |error| CliError::failed(format!("cannot start `cargo labs` again: {error}"));
-    let mut command = Command::new(std::env::current_exe().map_err(error)?);
+    let start_error = |error| CliError::failed(format!("cannot start `cargo labs` again: {error}"));
+    let mut command = Command::new(std::env::current_exe().map_err(start_error)?);
     command.args(std::env::args_os().skip(1)).env(COMMAND_VAR, core).env(OPTION_VAR, "1");
-    // `progress` must keep showing the results of the starter's own core.
+    // Save the results separately, so that `progress` still shows those of the starter's core.
     if std::env::var_os(RESULTS_DIR_VAR).is_none() {
         command.env(RESULTS_DIR_VAR, Workspace::current()?.results_directory().join("core"));
     }
 
     #[cfg(unix)]
-    return Err(error(std::os::unix::process::CommandExt::exec(&mut command)));
+    return Err(start_error(std::os::unix::process::CommandExt::exec(&mut command)));
     #[cfg(not(unix))]
-    Ok(ExitCode::from(command.status().map_err(error)?.code().map_or(1, |code| code as u8)))
+    Ok(ExitCode::from(command.status().map_err(start_error)?.code().map_or(1, |code| code as u8)))
 }

@@ -12,6 +12,7 @@ pub(crate) fn find(root: &Path) -> Vec<Part> {
     let (Ok(list), Ok(syllabus)) = (StudentFiles::load(root), Syllabus::load(root)) else {
         return Vec::new();
     };
+    // A starter with only standalone parts was made for them, so none of them is extra.
     if list.parts.iter().all(|part| part.standalone) {
         return Vec::new();
     }
@@ -24,6 +25,7 @@ pub(crate) fn find(root: &Path) -> Vec<Part> {
     parts
 }
 
+/// Returns whether one of the part's files has lost its markers, or has an implemented function.
 fn is_started(root: &Path, part: &Part) -> bool {
     part.files.iter().any(|file| {
         let text = tracecheck::text::read(root.join(file)).unwrap_or_default();

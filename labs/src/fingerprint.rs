@@ -84,27 +84,27 @@ fn is_in_folders(path: &str, folders: &[&str]) -> bool {
     folders.iter().any(|folder| path.starts_with(folder))
 }
 
-/// The additional folders covered by a package's scenarios.
-const DEPENDENCIES: [(&str, &[&str]); 1] =
-    [("kvserver", &["kvclient/src/", "raft/src/", "raft/wal/src/"])];
+/// The folders that `kvserver`'s scenarios cover in addition to its own.
+const KVSERVER_DEPENDENCIES: [&str; 3] = ["kvclient/src/", "raft/src/", "raft/wal/src/"];
 
 /// Returns the folders covered by this package's scenarios.
 pub fn tested_dirs(package: &str) -> Vec<String> {
-    let dependencies =
-        DEPENDENCIES.iter().filter(|(name, _)| *name == package).flat_map(|(_, folders)| *folders);
-    std::iter::once(format!("{package}/src/"))
-        .chain(dependencies.map(|folder| (*folder).to_owned()))
-        .collect()
+    let mut folders = vec![format!("{package}/src/")];
+    if package == "kvserver" {
+        folders.extend(KVSERVER_DEPENDENCIES.map(str::to_owned));
+    }
+    folders
 }
 
 /// Returns the names of the labs' packages in `files` that have scenarios, in order.
 pub fn packages(files: &Files) -> Vec<String> {
-    let list = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes));
-    let list = StudentFiles::parse(&list.unwrap_or_default());
+    let list_text = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes));
+    let list = StudentFiles::parse(&list_text.unwrap_or_default());
     let mut packages = Vec::new();
     for folder in files.keys().filter_map(|path| path.strip_suffix("/tests/labs/main.rs")) {
         let project = project_of_file(folder);
-        // Examples of projects have only a template of their manifest.
+        // A project is a lab if the list has a part in it. Any other package is one unless it is
+        // an example, which has only a template of its manifest.
         let is_lab = match project {
             Some(name) => list.as_ref().is_ok_and(|list| list.projects().contains(name)),
             None => !files.contains_key(&format!("{folder}/Cargo.toml.in")),
@@ -128,6 +128,7 @@ pub fn hash_files(files: &Files, is_included: impl Fn(&str) -> bool) -> anyhow::
             Some("script" | "toml") => significant_lines(&text).into_bytes(),
             _ => bytes.clone(),
         };
+        // Prefix each part with its length, so that different files cannot give the same input.
         for part in [path.as_bytes(), &normalized] {
             hasher.update(&(part.len() as u64).to_le_bytes());
             hasher.update(part);

@@ -90,6 +90,7 @@ impl Git {
     /// # Errors
     /// See [`Git::run`].
     pub fn run_with_input(&self, arguments: &[&str], input: &str) -> anyhow::Result<String> {
+        // Disable hooks, ignore a repository that the environment names, and take paths literally.
         let mut command = Command::new("git");
         command
             .current_dir(&self.directory)
@@ -107,8 +108,12 @@ impl Git {
             }
             _ => anyhow!("cannot start git in {}: {error}", self.directory.display()),
         })?;
-        // Git may exit before it has read all input. Its error message then gives the reason.
-        let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
+
+        // Write the input and close the pipe. Ignore a write error: if git exits before it has read
+        // everything, its own error message gives the reason.
+        if let Some(mut stdin) = child.stdin.take() {
+            let _ = stdin.write_all(input.as_bytes());
+        }
         let output = child.wait_with_output().context("cannot run git")?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).trim_end_matches('\n').to_owned());
@@ -117,11 +122,11 @@ impl Git {
         // Some commands, such as `commit`, explain a failure on standard output.
         let message = if output.stderr.is_empty() { &output.stdout } else { &output.stderr };
         let message = String::from_utf8_lossy(message);
-        let command = arguments.first().unwrap_or(&"");
+        let subcommand = arguments.first().unwrap_or(&"");
         if message.trim().is_empty() {
-            bail!("git {command} failed: {}", output.status);
+            bail!("git {subcommand} failed: {}", output.status);
         }
-        bail!("git {command} failed: {}", message.trim())
+        bail!("git {subcommand} failed: {}", message.trim())
     }
 
     /// Runs a git command that prints NUL-terminated paths.

@@ -38,6 +38,7 @@ fn groups(command: &Command) -> String {
     let mut out = String::new();
     let has_store = raftlab_cargo::has_store(raftlab_cargo::workspace_root());
     for (title, names) in GROUPS {
+        // `chaos` runs the production store, which some starters omit.
         if names == ["chaos"] && !has_store {
             continue;
         }

@@ -21,6 +21,8 @@ pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
         CliError::usage(format!("cannot open the script {}: {error}", path.display()))
     })?;
     let trace = arguments.trace.as_deref().map(writable_file).transpose()?;
+
+    // Scripts for the sharded store and for Raft are played by different test programs.
     let program = match shards::read_script(&script) {
         Some(_) => shards::build(&Workspace::current()?)?,
         None => {
@@ -28,10 +30,11 @@ pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
             program
         }
     };
+
     let run = program.play(&script, trace.as_deref())?;
     if run.verdict != RunVerdict::Pass {
         println!("{}", run.report.as_deref().unwrap_or_default().trim_end());
-        return Ok(ExitCode::from(1));
+        return Ok(ExitCode::FAILURE);
     }
     let rules = table::abbreviate_rules(run.rules.keys().map(String::as_str));
     println!("{}: all steps played, {} events, no rule broken", run.scenario, run.events);

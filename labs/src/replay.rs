@@ -51,12 +51,13 @@ fn replay_seed(
     let result = results.pop().ok_or_else(|| {
         CliError::failed("the test program returned no result. This is a bug in the kit")
     })?;
-    let code = print_result(suite, &result);
-    // A program that the user has named may have been built from other code.
+    let exit_code = print_result(suite, &result);
+    // Do not record the result of a program that the user has named, because it may have been built
+    // from other code.
     if arguments.binary.is_none() {
         record(&Workspace::current()?, suite, result);
     }
-    Ok(code)
+    Ok(exit_code)
 }
 
 /// Records the result, and summarizes the known failures of its part. The summary goes to standard
@@ -116,11 +117,11 @@ fn replay_file(
     let schedule = Schedule::read(file)?;
     let path = file.display();
     let Schedule { test, seed, cause, plan, .. } = &schedule;
-    let (suites, kit) = suites(arguments, test)?;
+    let (suites, kit_fingerprint) = suites(arguments, test)?;
     let (suite, test) = run::find_scenario(&suites, test)
         .map_err(|error| CliError { message: format!("{path}: {error}"), ..error })?;
     if let Some(recorded) = &schedule.kit
-        && let Some(current) = &kit
+        && let Some(current) = &kit_fingerprint
         && recorded != current
     {
         return Err(CliError::usage(format!(
@@ -139,25 +140,25 @@ fn replay_file(
 
     // Compare the result with the failure that was shrunk.
     let failure = schedule.failure.trim_end_matches('.');
-    let is_same = result.key.as_ref() == Some(cause);
-    if !is_same && test_cannot_finish(&result) {
+    let is_same_failure = result.key.as_ref() == Some(cause);
+    if !is_same_failure && test_cannot_finish(&result) {
         print_note(&format!(
             "The original failure no longer occurs: {failure}. The shrunk run is otherwise \
              inconclusive, because the test cannot finish without the parts that were removed. \
              Check whether the full run passes: cargo labs replay {test} {seed}"
         ));
-        return Ok(ExitCode::from(1));
+        return Ok(ExitCode::FAILURE);
     }
-    let code = print_result(suite, &result);
+    let exit_code = print_result(suite, &result);
     if result.verdict == RunVerdict::Pass {
         print_note(&format!(
             "The original failure no longer occurs: {failure}. Check that the full run also \
              passes: cargo labs replay {test} {seed}"
         ));
-    } else if !is_same {
+    } else if !is_same_failure {
         print_note(&format!("This failure differs from the original one, which was: {failure}."));
     }
-    Ok(code)
+    Ok(exit_code)
 }
 
 /// Returns whether the run failed only because the test waited for something that cannot happen
@@ -193,7 +194,7 @@ fn print_result(suite: &Suite, result: &RunLine) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     println!("{}", run::wrap_report(result.report.as_deref().unwrap_or_default()));
-    ExitCode::from(1)
+    ExitCode::FAILURE
 }
 
 /// Describes a run that passed.

@@ -76,25 +76,26 @@ fn version_with_stubs(
     part: &str,
 ) -> anyhow::Result<Option<String>> {
     let has_stubs = |bytes: &Vec<u8>| {
-        let text = source_text::decode(bytes).0;
+        let text = source_text::to_text(bytes);
         let functions = marked_functions(&text, part);
         !functions.is_empty() && functions.iter().all(|name| is_stub(&text, part, name))
     };
     let original = tree.original(path);
-    let is_known = original.is_some();
+    let has_original = original.is_some();
 
-    // An upgrade keeps the student's file, so git may only have the stubs of an older starter.
+    // Use the file as it was handed out if it has the stubs, and otherwise search the history. An
+    // upgrade keeps the student's file, so git may only have the stubs of an older starter.
     let found = match original.filter(has_stubs) {
         None => find_in_history(&tree.root, path, has_stubs)?,
         original => original,
     };
-    if found.is_none() && !is_known {
+    if found.is_none() && !has_original {
         bail!(
             "cannot restore the stubs in {path}: git does not have them. Copy the file from your \
              course's starter"
         );
     }
-    Ok(found.map(|bytes| source_text::decode(&bytes).0))
+    Ok(found.map(|bytes| source_text::to_text(&bytes)))
 }
 
 /// Returns `current` with the part's functions replaced by those in `stubs`.
@@ -102,7 +103,8 @@ fn replace_functions(current: &str, stubs: &str, part: &str) -> anyhow::Result<S
     let stub_lines: Vec<&str> = stubs.lines().collect();
     let mut text = current.to_owned();
     for name in marked_functions(stubs, part) {
-        let (Some(old), Some(new)) = (lines_of(&text, part, &name), lines_of(stubs, part, &name))
+        let (Some(current_range), Some(stub_range)) =
+            (lines_of(&text, part, &name), lines_of(stubs, part, &name))
         else {
             bail!(
                 "cannot find where `{name}` starts and ends. Keep the `region` comment above \
@@ -110,7 +112,7 @@ fn replace_functions(current: &str, stubs: &str, part: &str) -> anyhow::Result<S
             );
         };
         let mut lines: Vec<&str> = text.lines().collect();
-        lines.splice(old, stub_lines[new].iter().copied());
+        lines.splice(current_range, stub_lines[stub_range].iter().copied());
         text = lines.join("\n") + "\n";
     }
     Ok(text)
@@ -119,17 +121,28 @@ fn replace_functions(current: &str, stubs: &str, part: &str) -> anyhow::Result<S
 /// Returns the indexes of a marked function's lines. It relies on indentation instead of a parser,
 /// because code that a student gives up on often does not compile.
 fn lines_of(text: &str, part: &str, function: &str) -> Option<Range<usize>> {
-    let start = locate("", text, part, function).filter(|found| found.task.is_some())?.line - 1;
+    // Require the marker, because an unmarked function with this name may be another one.
+    let location = locate("", text, part, function)?;
+    let has_marker = location.task.is_some();
+    if !has_marker {
+        return None;
+    }
+
+    let start = location.line - 1;
     let lines: Vec<&str> = text.lines().map(str::trim_end).skip(start).collect();
-    let indent = &lines[0][..lines[0].len() - lines[0].trim_start().len()];
-    if lines[0].trim_start().starts_with("def ") {
+    let signature = lines[0].trim_start();
+    let indent = lines[0].strip_suffix(signature)?;
+    if signature.starts_with("def ") {
         return Some(start..start + python_length(&lines, indent));
     }
 
     // A Rust function ends on its first line, or with a brace at its own indentation.
     let closing = format!("{indent}}}");
-    let last =
-        if lines[0].ends_with('}') { 0 } else { lines.iter().position(|line| *line == closing)? };
+    let last = if signature.ends_with('}') {
+        0
+    } else {
+        lines.iter().position(|line| *line == closing)?
+    };
 
     // If the closing brace is missing or misplaced, that line belongs to another function.
     if lines[..last].iter().skip(1).any(|line| is_outside_body(line, indent)) {

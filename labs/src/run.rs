@@ -295,23 +295,30 @@ pub fn wrap_report(report: &str) -> String {
     if report.contains('\n') { report.to_owned() } else { paragraph(report, "", "") }
 }
 
+/// The one-line report on an unimplemented function, and the tests that end with it.
+struct StubReport<'a> {
+    report: &'a str,
+    blocked_tests: Vec<&'a str>,
+}
+
 /// Renders the table, one report, a line for each other failure, and the totals. `root` is the
 /// workspace root.
 pub fn render_results(root: &Path, rows: &[Row]) -> String {
     let mut out = table::render(rows);
-    // A stub is reported in one line. It often blocks many scenarios, so the line is printed only
-    // once.
-    let mut stubs: Vec<(&str, Vec<&str>)> = Vec::new();
+
+    // Separate the full reports from those of stubs, which have a single line. A stub often blocks
+    // many scenarios, so each such line is printed only once.
+    let mut stubs: Vec<StubReport<'_>> = Vec::new();
     let mut reported: Vec<(&RunLine, &str)> = Vec::new();
     for run in results::failures(root, rows) {
         let missing = "the test failed, but its report is missing. This is a bug in the kit";
         let report = run.report.as_deref().unwrap_or(missing).trim_end();
         if report.contains('\n') {
             reported.push((run, report));
-        } else if let Some((_, names)) = stubs.iter_mut().find(|(other, _)| *other == report) {
-            names.push(&run.scenario);
+        } else if let Some(stub) = stubs.iter_mut().find(|stub| stub.report == report) {
+            stub.blocked_tests.push(&run.scenario);
         } else {
-            stubs.push((report, vec![&run.scenario]));
+            stubs.push(StubReport { report, blocked_tests: vec![&run.scenario] });
         }
     }
 
@@ -325,8 +332,8 @@ pub fn render_results(root: &Path, rows: &[Row]) -> String {
             out.push_str(&format!("  {}\n", scenario::summary::replay_command(run)));
         }
     }
-    for (report, names) in stubs {
-        let names = paragraph(&names.join(", "), "  stops ", "        ");
+    for StubReport { report, blocked_tests } in stubs {
+        let names = paragraph(&blocked_tests.join(", "), "  stops ", "        ");
         out.push_str(&format!("\n{}\n{names}\n", wrap_report(report)));
     }
     out.push_str(&format!("\n{}\n", table::totals(rows)));

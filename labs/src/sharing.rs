@@ -20,6 +20,8 @@ use toml_edit::DocumentMut;
 const MANIFEST: &str = "Cargo.toml";
 /// The kit includes the contents of this file at compile time.
 const EMBEDDED_FILE: &str = crate::student_files::PATH;
+/// Cargo's default for incremental builds.
+const DEFAULT_CODEGEN_UNITS: u64 = 256;
 
 /// Returns the directory for a copy of the course at `root`. Git ignores its contents.
 ///
@@ -69,7 +71,9 @@ impl ModifiedPackages {
                     files.keys().filter_map(|path| parent_dir(path, MANIFEST)).collect();
                 break;
             }
-            packages.dirs.extend(package_of(files, path));
+            if let Some(folder) = package_of(files, path) {
+                packages.dirs.insert(folder);
+            }
         }
         packages.names = packages
             .dirs
@@ -95,8 +99,10 @@ impl ModifiedPackages {
     pub fn distinct_for(self, copy: &Path) -> ModifiedPackages {
         let location = std::path::absolute(copy).unwrap_or_default();
         let hash = xxhash_rust::xxh3::xxh3_64(location.as_os_str().as_encoded_bytes());
-        // Add 30 bits of the hash to Cargo's default number of units for incremental builds.
-        self.with_setting(&format!("codegen-units={}", 256 + (hash >> 34)))
+        // Derive the limit on codegen units from the hash. Using only 30 of its bits keeps the
+        // number within the 32 bits that Cargo accepts.
+        let units = DEFAULT_CODEGEN_UNITS + (hash >> (u64::BITS - 30));
+        self.with_setting(&format!("codegen-units={units}"))
     }
 
     /// Returns the same packages with the settings for checking them many times in a row.
@@ -126,7 +132,8 @@ impl ModifiedPackages {
     /// # Errors
     /// Returns an error if a modification time cannot be read or set.
     pub fn copy_mtimes(&self, files: &Files, course: &Path, copy: &Path) -> anyhow::Result<()> {
-        // Clippy checks every package again if the workspace's manifest is newer than its last run.
+        // Include the workspace's manifest, because Clippy checks every package again if that is
+        // newer than its last run.
         let is_input =
             |path: &&String| path.ends_with(".rs") || path.contains("/src/") || *path == MANIFEST;
         for path in files.keys().filter(is_input) {

@@ -124,6 +124,7 @@ fn add_item(
         return;
     };
 
+    // Compare the whole head, but only the types of a function's arguments.
     let types = head.iter().map(|token| match token {
         TokenTree::Group(arguments) if fn_keyword.is_some() => types_of(arguments),
         token => token.to_string(),
@@ -140,13 +141,12 @@ fn types_of(arguments: &Group) -> String {
     let mut types = Vec::new();
     let mut argument = Vec::new();
     for token in arguments.stream() {
-        let is_colon = match &token {
-            TokenTree::Punct(punct) => punct.as_char() == ':' && punct.spacing() == Spacing::Alone,
-            _ => false,
-        };
+        // The name ends at a single colon. In a path's `::`, the first colon is joined to the
+        // second, and the second follows one that has been collected.
+        let is_unjoined =
+            matches!(&token, TokenTree::Punct(punct) if punct.spacing() == Spacing::Alone);
         match token.to_string().as_str() {
-            // The name ends at the first single colon. Paths contain double colons.
-            ":" if is_colon && !argument.iter().any(|word| word == ":") => argument.clear(),
+            ":" if is_unjoined && !argument.iter().any(|word| word == ":") => argument.clear(),
             "," => types.append(&mut argument),
             word => argument.push(word.to_owned()),
         }

@@ -1,6 +1,7 @@
 //! Finds the functions that students write, and distinguishes stubs from implemented functions.
 //!
-//! Works on lines of text, so it can handle files that do not compile.
+//! A *marker* is the comment `region PART: TASK` above such a function. This module works on lines
+//! of text, so it can handle files that do not compile.
 
 /// The maximum number of lines between a marker and its function, which may have attributes and
 /// documentation.
@@ -49,15 +50,13 @@ pub fn marked_functions(text: &str, part: &str) -> Vec<String> {
 /// name.
 pub fn locate(file: &str, text: &str, part: &str, function: &str) -> Option<Location> {
     let lines: Vec<&str> = text.lines().collect();
-    let locations =
-        (0..lines.len()).filter(|index| declared_function(lines[*index]) == Some(function));
-    let locations: Vec<Location> = locations
-        .map(|index| Location {
-            file: file.to_owned(),
-            line: index + 1,
-            task: task(&lines[..index], part),
-        })
-        .collect();
+    let mut locations = Vec::new();
+    for (index, line) in lines.iter().enumerate() {
+        if declared_function(line) == Some(function) {
+            let task = task(&lines[..index], part);
+            locations.push(Location { file: file.to_owned(), line: index + 1, task });
+        }
+    }
     locations.iter().find(|location| location.task.is_some()).or(locations.first()).cloned()
 }
 
@@ -65,10 +64,13 @@ pub fn locate(file: &str, text: &str, part: &str, function: &str) -> Option<Loca
 fn declared_function(line: &str) -> Option<&str> {
     let (before, after) = line.split_once("fn ").or(line.split_once("def "))?;
     let length = after.find(|character: char| !character.is_alphanumeric() && character != '_')?;
+    // The keyword must be a whole word, and not in a comment.
     let is_code = !before.contains("//")
         && !before.contains("# ")
         && (before.is_empty() || before.ends_with(' '));
-    (is_code && length > 0 && after[length..].starts_with(['(', '<'])).then_some(&after[..length])
+    let (name, rest) = after.split_at(length);
+    let is_declaration = is_code && !name.is_empty() && rest.starts_with(['(', '<']);
+    if is_declaration { Some(name) } else { None }
 }
 
 /// Returns the task description from this part's marker directly above a function.

@@ -87,6 +87,7 @@ impl Part {
 
 /// Returns the package in `labs/projects` that has this file, if there is one.
 pub fn project_of_file(file: &str) -> Option<&str> {
+    // The rest of the path starts with `/`, so the package is its second piece.
     file.strip_prefix(scenario::PROJECTS_DIR)?.split('/').nth(1)
 }
 
@@ -147,16 +148,14 @@ impl StudentFiles {
     /// Returns the list for the open style, with [`OWN_CORE`] instead of the files of the Raft
     /// core.
     pub fn for_open_style(&self) -> StudentFiles {
-        let to_open_style = |part: &Part| {
-            let is_core = |file: &&String| file.starts_with(CORE_DIR);
-            let own_core = part.files.iter().find(is_core).map(|_| OWN_CORE.to_owned());
-            let others = part.files.iter().filter(|file| !is_core(file)).cloned();
-            Part { files: own_core.into_iter().chain(others).collect(), ..part.clone() }
-        };
-        StudentFiles {
-            parts: self.parts.iter().map(to_open_style).collect(),
-            later: self.later.iter().map(to_open_style).collect(),
+        let mut list = self.clone();
+        for part in list.parts.iter_mut().chain(&mut list.later) {
+            if part.files.iter().any(|file| file.starts_with(CORE_DIR)) {
+                part.files.retain(|file| !file.starts_with(CORE_DIR));
+                part.files.insert(0, OWN_CORE.to_owned());
+            }
         }
+        list
     }
 
     /// Returns the list for the Python style, with [`PYTHON_CORE`] as the only file of lab 2.

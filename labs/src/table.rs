@@ -40,6 +40,9 @@ impl Row {
     }
 }
 
+/// The last column keeps this width, even if the table is then too wide.
+const MIN_RULES_WIDTH: usize = 16;
+
 /// Explains the columns.
 const LEGEND: &str = "
 passed  Runs that passed, each with a different seed. Scripted tests run once.
@@ -65,7 +68,9 @@ pub fn render(rows: &[Row]) -> String {
 
     // The last column uses the remaining width, and wraps within it.
     let columns = [LEFT, RIGHT, RIGHT, RIGHT, LEFT];
-    let width = WIDTH.saturating_sub(raftlab_table::last_column_offset(&columns, &lines)).max(16);
+    let width = WIDTH
+        .saturating_sub(raftlab_table::last_column_offset(&columns, &lines))
+        .max(MIN_RULES_WIDTH);
     for [.., rules] in &mut lines {
         *rules = textwrap::fill(rules, width);
     }

@@ -19,7 +19,7 @@ pub use views::ClusterView;
 use crate::cli::DemoArguments;
 use crate::error::CliError;
 use crate::suggest;
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, bail};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -88,32 +88,28 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
 /// Returns an error if a file cannot be parsed or the traces do not match the script, which is a
 /// bug in the kit.
 pub fn pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> {
-    let corrupt_demo_error = |error: anyhow::Error| {
+    render_pages(files, color).map_err(|error| {
         anyhow!("the demo {} is corrupt: {error:#}. This is a bug in the kit", files.name)
+    })
+}
+
+fn render_pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> {
+    let story = Story::parse(files.script)?;
+    let faulty = Recording::read(files.faulty, &story, story.ignored_rule.as_deref())?;
+    let correct = Recording::read(files.correct, &story, None)?;
+
+    // Check that the recordings show what the story claims.
+    let broken_rule = match &faulty.broken_rule {
+        Some(broken) if broken.violation.rule.id == story.rule => broken,
+        _ => bail!("the faulty implementation does not break {}", story.rule),
     };
-    let story = Story::parse(files.script).map_err(corrupt_demo_error)?;
-    let read = |trace, ignored_rule| {
-        Recording::read(trace, &story, ignored_rule).map_err(corrupt_demo_error)
-    };
-    let faulty = read(files.faulty, story.ignored_rule.as_deref())?;
-    let correct = read(files.correct, None)?;
-    let broken =
-        faulty.broken_rule.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
-    let broken = broken.ok_or_else(|| {
-        corrupt_demo_error(anyhow!("the faulty implementation does not break {}", story.rule))
-    })?;
     if !text::passed(&correct) {
-        return Err(corrupt_demo_error(anyhow!("the correct implementation breaks a rule")));
+        bail!("the correct implementation breaks a rule");
     }
-    Ok(Demo {
-        name: files.name,
-        story: &story,
-        faulty: &faulty,
-        broken_rule: broken,
-        correct: &correct,
-        color,
-    }
-    .pages())
+
+    let name = files.name;
+    let demo = Demo { name, story: &story, faulty: &faulty, broken_rule, correct: &correct, color };
+    Ok(demo.pages())
 }
 
 /// Prints the list of demos.
@@ -138,8 +134,11 @@ enum Pause {
 fn show(pages: &[String], pause: Pause) -> io::Result<()> {
     let mut out = io::stdout();
     for (index, page) in pages.iter().enumerate() {
-        if index > 0 && !wait(pause)? {
-            return Ok(());
+        if index > 0 {
+            let should_continue = wait(pause)?;
+            if !should_continue {
+                return Ok(());
+            }
         }
         let separator = if index > 0 { "\n" } else { "" };
         let write_result =

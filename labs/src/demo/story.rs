@@ -148,7 +148,7 @@ fn parse_scene(block: &[&str]) -> Scene {
         let reason = reason.trim();
         let line = Line {
             text: text.trim().to_owned(),
-            reason: (!reason.is_empty()).then(|| reason.to_owned()),
+            reason: if reason.is_empty() { None } else { Some(reason.to_owned()) },
         };
         if !line.text.is_empty() && !SETUP_KEYWORDS.contains(&line.verb()) {
             scene.lines.push(line);

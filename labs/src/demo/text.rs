@@ -85,12 +85,12 @@ impl Demo<'_> {
     /// Adds the scenes of the faulty implementation, up to the line at which the rule was broken.
     fn add_faulty_run(&self, pages: &mut Vec<String>) {
         let mut run = Run::start(self, Implementation::Faulty);
-        for (number, lines, scene) in scenes(self.story) {
-            let lines = lines.start..lines.end.min(self.broken_rule.line + 1);
-            if lines.start > self.broken_rule.line {
+        for mut scene in scenes(self.story) {
+            if scene.lines.start > self.broken_rule.line {
                 break;
             }
-            pages.push(run.render_scene(number, lines, scene));
+            scene.lines.end = scene.lines.end.min(self.broken_rule.line + 1);
+            pages.push(run.render_scene(scene));
         }
     }
 
@@ -108,6 +108,7 @@ impl Demo<'_> {
 
     /// Adds the scenes of the correct implementation, starting with the first that differs.
     fn add_correct_run(&self, pages: &mut Vec<String>) {
+        // Say where the runs diverge. Their first common "line" is the start, which is not a step.
         let pairs = self.faulty.lines.iter().zip(&self.correct.lines);
         let common_lines = pairs.take_while(|(faulty, correct)| faulty == correct).count();
         let texts: Vec<&str> = self.story.lines().map(|line| line.text.as_str()).collect();
@@ -126,11 +127,11 @@ impl Demo<'_> {
         pages.push(format!("{out}\n"));
 
         let mut run = Run::start(self, Implementation::Correct);
-        for (number, lines, scene) in scenes(self.story) {
-            if lines.end <= common_lines {
-                run.skip(lines);
+        for scene in scenes(self.story) {
+            if scene.lines.end <= common_lines {
+                run.skip(scene.lines);
             } else {
-                pages.push(run.render_scene(number, lines, scene));
+                pages.push(run.render_scene(scene));
             }
         }
     }
@@ -253,15 +254,24 @@ pub(super) fn passed(recording: &Recording) -> bool {
     recording.broken_rule.is_none() && recording.verdicts.overall() == Overall::Pass
 }
 
-/// Returns each scene with its number, counted from 1, and the indexes of its lines. Index 0 is the
-/// start of the run.
-fn scenes(story: &Story) -> impl Iterator<Item = (usize, Range<usize>, &Scene)> {
-    let mut next = 1;
-    story.scenes.iter().enumerate().map(move |(number, scene)| {
-        let first = next;
-        next += scene.lines.len();
-        (number + 1, first..next, scene)
-    })
+/// A scene and its place in the story.
+struct NumberedScene<'a> {
+    /// Counted from 1.
+    number: usize,
+    /// The indexes of its lines in a [`Recording`], in which index 0 is the start of the run.
+    lines: Range<usize>,
+    scene: &'a Scene,
+}
+
+fn scenes(story: &Story) -> Vec<NumberedScene<'_>> {
+    let mut scenes = Vec::new();
+    let mut start = 1;
+    for (index, scene) in story.scenes.iter().enumerate() {
+        let end = start + scene.lines.len();
+        scenes.push(NumberedScene { number: index + 1, lines: start..end, scene });
+        start = end;
+    }
+    scenes
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -317,7 +327,10 @@ impl<'a> Run<'a> {
 
     /// Renders a scene: the narration, each line with its effects, and the resulting state of every
     /// server.
-    fn render_scene(&mut self, number: usize, lines: Range<usize>, scene: &Scene) -> String {
+    fn render_scene(
+        &mut self,
+        NumberedScene { number, lines, scene }: NumberedScene<'_>,
+    ) -> String {
         let demo = self.demo;
         let name = self.implementation.name();
         let title = format!("{name} implementation, scene {number} of {}", demo.story.scenes.len());
@@ -367,7 +380,8 @@ impl<'a> Run<'a> {
         out: &mut String,
     ) {
         let mut rows = String::new();
-        let shown: Vec<Stamp> = records_to_show(line.verb(), records).map(|it| it.at).collect();
+        let shown: Vec<Stamp> =
+            records_to_show(line.verb(), records).map(|record| record.at).collect();
         for record in records {
             let overwrite = self.logs.observe(record);
             if shown.contains(&record.at) {

@@ -24,11 +24,14 @@ pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) ->
         .or_else(|| read_variable("RUSTFLAGS", &environment));
     let flags_are_set = flags.is_some();
     let mut settings = Vec::from_iter(flags);
-    settings.extend(read_variable("CARGO_BUILD_TARGET", &environment));
+    if let Some(target) = read_variable("CARGO_BUILD_TARGET", &environment) {
+        settings.push(target);
+    }
 
+    // Read the configuration in `root`, in the folders above it, and in Cargo's home.
     let home = environment("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| std::env::home_dir().map(|home| home.join(".cargo")));
-    // Cargo's home may be one of the folders above `root`.
+    // Visit each folder once, because Cargo's home may be one of those above `root`.
     let folders = root.ancestors().map(|folder| folder.join(".cargo")).chain(home);
     let mut seen = std::collections::BTreeSet::new();
     for folder in folders {
@@ -52,6 +55,7 @@ pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) ->
 
 /// Returns the setting in an environment variable, unless it is unset or blank.
 fn read_variable(name: &str, environment: impl Fn(&str) -> Option<String>) -> Option<Setting> {
+    // `CARGO_ENCODED_RUSTFLAGS` separates its words with the ASCII unit separator.
     let value = environment(name)?.replace('\u{1f}', " ").trim().to_owned();
     if value.is_empty() {
         return None;

@@ -14,6 +14,8 @@ const RECOMMENDED_MEMORY: u64 = 2 * GIB;
 const RECOMMENDED_DISK: u64 = 4 * GIB;
 /// Less than the size of one build.
 const MIN_DISK: u64 = GIB / 2;
+/// The major and minor version.
+const MIN_PYTHON_VERSION: (u32, u32) = (3, 10);
 /// The width of reports.
 const COLUMNS: u16 = 80;
 
@@ -29,19 +31,23 @@ pub fn diagnose(facts: &Facts) -> Vec<Line> {
     if let Some(limits) = facts.os.and_then(scenario::platform_limits) {
         lines.insert(0, Line::warn("system", limits.missing, limits.remedy));
     }
-    lines.extend(facts.python.as_ref().map(|version| check_python(version.as_ref())));
+    if let Some(version) = &facts.python {
+        lines.push(check_python(version.as_ref()));
+    }
     lines.extend(check_build_settings(facts));
-    // Omitted if there is nothing to report.
-    lines.extend(facts.held_for_review.iter().map(|finding| {
+
+    // The student's code gets lines only if it has problems.
+    for finding in &facts.held_for_review {
         let remedy = "fix this before you submit. Your results here are not affected.";
         let message = format!("The grader would hold this submission for review. {finding}.");
-        Line::warn("your code", message, remedy)
-    }));
-    lines.extend(facts.not_graded.iter().map(|message| {
+        lines.push(Line::warn("your code", message, remedy));
+    }
+    for message in &facts.not_graded {
         let remedy = "keep your work in the files that the labs name. `cargo labs submit` tests \
                       only those.";
-        Line::warn("your code", message, remedy)
-    }));
+        lines.push(Line::warn("your code", message, remedy));
+    }
+
     lines.extend([
         check_git(facts.git.as_ref()),
         check_terminal(facts),
@@ -209,7 +215,7 @@ fn check_build_settings(facts: &Facts) -> Vec<Line> {
 
 fn check_python(python: Option<&Result<String, CliError>>) -> Line {
     let problem = match python {
-        Some(Ok(version)) if parse_version(version) >= Some((3, 10)) => {
+        Some(Ok(version)) if parse_version(version) >= Some(MIN_PYTHON_VERSION) => {
             return Line::ok("python", format!("{version}."));
         }
         Some(Ok(version)) => format!("{version} is too old."),

@@ -16,15 +16,18 @@ use std::process::{Command, Stdio};
 use terminal_size::{Width, terminal_size_of};
 use toml_edit::{DocumentMut, Item};
 
+/// What a program prints for `--version`, or why it failed. `None` if it is not installed.
+type ToolVersion = Option<Result<String, CliError>>;
+
 /// The facts about this machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
     /// The operating system, named as in [`std::env::consts::OS`].
     pub os: Option<&'static str>,
-    /// The output of `rustc --version`, or why it failed.
-    pub rustc: Option<Result<String, CliError>>,
-    /// The output of `cargo --version`, or why it failed.
-    pub cargo: Option<Result<String, CliError>>,
+    /// The output of `rustc --version`.
+    pub rustc: ToolVersion,
+    /// The output of `cargo --version`.
+    pub cargo: ToolVersion,
     /// The workspace's minimum supported Rust version.
     pub min_rust_version: Option<String>,
     /// The number of available processors.
@@ -35,10 +38,10 @@ pub struct Facts {
     pub disk: Option<(PathBuf, u64)>,
     /// Settings from outside the workspace's manifest that affect builds.
     pub settings: Vec<Setting>,
-    /// The output of `git --version`, or why it failed.
-    pub git: Option<Result<String, CliError>>,
-    /// The same for Python, if the starter runs lab 2 with it.
-    pub python: Option<Option<Result<String, CliError>>>,
+    /// The output of `git --version`.
+    pub git: ToolVersion,
+    /// Python's version, or `None` if the starter does not run lab 2 with Python.
+    pub python: Option<ToolVersion>,
     /// Where the command was run.
     pub location: Location,
     /// Constructs in the student's files that would make the grader hold the submission for review,
@@ -166,12 +169,12 @@ fn python_program() -> Option<&'static str> {
 }
 
 /// Returns the version of the program that `variable` names, or else of the program `name`.
-fn tool_version(variable: &str, name: &str) -> Option<Result<String, CliError>> {
+fn tool_version(variable: &str, name: &str) -> ToolVersion {
     version(&std::env::var_os(variable).unwrap_or_else(|| name.into()))
 }
 
 /// Returns the first line of the program's `--version` output, or `None` if it is not installed.
-fn version(program: &std::ffi::OsStr) -> Option<Result<String, CliError>> {
+fn version(program: &std::ffi::OsStr) -> ToolVersion {
     match raftlab_cargo::output(Command::new(program).arg("--version")) {
         Ok(text) => Some(Ok(text.lines().next().unwrap_or_default().trim().to_owned())),
         Err(Error::Start { source, .. }) if source.kind() == ErrorKind::NotFound => None,
@@ -189,8 +192,8 @@ fn min_rust_version(root: &Path) -> Option<String> {
 fn location(workspace: &Result<Workspace, CliError>) -> Location {
     let root = match workspace {
         Ok(workspace) => &workspace.root,
-        // This exit code means that there is no workspace.
-        Err(error) if error.code == 2 => return Location::NoWorkspace,
+        // Running the command outside a workspace is a usage error.
+        Err(error) if error.is_usage() => return Location::NoWorkspace,
         Err(error) => return Location::BrokenCourse(error.to_string()),
     };
     if !root.join(student_files::PATH).is_file() {
@@ -209,7 +212,10 @@ fn memory() -> Option<Memory> {
     system.refresh_memory();
     let limit = system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory);
     let total = system.total_memory().min(limit);
-    (total > 0).then(|| Memory { total, available: system.available_memory().min(total) })
+    if total == 0 {
+        return None;
+    }
+    Some(Memory { total, available: system.available_memory().min(total) })
 }
 
 /// Not supported on Windows: the required crate takes longer to build than this whole package.

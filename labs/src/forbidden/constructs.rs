@@ -112,7 +112,9 @@ fn check_keyword(
             }
         }
         "impl" if is_punct(rest.first(), '<') => {
-            traits.blanket_traits.extend(blanket_impl_trait(rest))
+            if let Some(name) = blanket_impl_trait(rest) {
+                traits.blanket_traits.insert(name);
+            }
         }
         _ => {}
     }
@@ -200,7 +202,7 @@ fn check_attribute(group: &Group, findings: &mut Findings) {
     let tokens: Vec<TokenTree> = group.stream().into_iter().collect();
     for (index, token) in tokens.iter().enumerate() {
         match token {
-            // `#[cfg_attr(…, path = "…")]` and `#[unsafe(no_mangle)]`.
+            // Look inside `#[cfg_attr(…, no_mangle)]` and `#[unsafe(no_mangle)]`.
             TokenTree::Group(inner) => check_attribute(inner, findings),
             TokenTree::Ident(word)
                 if word == "path" && index == 0 && is_punct(tokens.get(1), '=') =>

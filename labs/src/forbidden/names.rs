@@ -15,6 +15,8 @@ const PATH_KEYWORDS: &[&str] = &[
     "as", "await", "box", "break", "dyn", "else", "for", "if", "impl", "in", "match", "move",
     "mut", "ref", "return", "where", "while", "yield",
 ];
+/// Keywords that precede the name of an item.
+const ITEM_KEYWORDS: &[&str] = &["fn", "mod", "struct", "enum", "trait", "type"];
 /// Keywords that precede a newly defined name.
 const DEFINITION_KEYWORDS: &[&str] =
     &["fn", "mod", "struct", "enum", "trait", "type", "let", "use", "macro_rules"];
@@ -41,17 +43,8 @@ struct Import {
 
 impl Names {
     pub(super) fn collect(path: &str, tokens: &TokenStream) -> Names {
-        let mut module: Vec<String> = path
-            .trim_end_matches(".rs")
-            .split('/')
-            .filter(|part| *part != "src")
-            .map(str::to_owned)
-            .collect();
-        if module.last().is_some_and(|last| last == "mod" || last == "lib") {
-            module.pop();
-        }
         let mut names = Names {
-            module,
+            module: module_path(path),
             imports: Vec::new(),
             aliases: BTreeMap::new(),
             defined_names: BTreeSet::new(),
@@ -82,21 +75,26 @@ impl Names {
                     let is_public = index > 0 && follows_pub(&tokens[..index]);
                     self.import(&tree.cloned().collect::<Vec<_>>(), &[], is_public);
                 }
-                TokenTree::Ident(word)
-                    if ["fn", "mod", "struct", "enum", "trait", "type"]
-                        .iter()
-                        .any(|kind| word == kind) =>
-                {
-                    self.defined_names.extend(tokens.get(index + 1).and_then(name));
+                TokenTree::Ident(word) if ITEM_KEYWORDS.iter().any(|keyword| word == keyword) => {
+                    self.define(tokens.get(index + 1));
                 }
                 TokenTree::Ident(word) if ["Path", "PathBuf"].contains(&unraw(word).as_str()) => {
-                    self.mentions_paths |= !self.defined_names.contains(&unraw(word));
+                    let is_own_type = self.defined_names.contains(&unraw(word));
+                    self.mentions_paths |= !is_own_type;
                 }
+                // The macro's name follows the `!`.
                 TokenTree::Ident(word) if word == "macro_rules" => {
-                    self.defined_names.extend(tokens.get(index + 2).and_then(name))
+                    self.define(tokens.get(index + 2))
                 }
                 _ => {}
             }
+        }
+    }
+
+    /// Notes that the file defines the name in this token, if it is an identifier.
+    fn define(&mut self, token: Option<&TokenTree>) {
+        if let Some(name) = token.and_then(name) {
+            self.defined_names.insert(name);
         }
     }
 
@@ -263,6 +261,16 @@ impl Names {
     }
 }
 
+/// Returns the module path of a file: `raft::core` for `raft/src/core/mod.rs`.
+fn module_path(file: &str) -> Vec<String> {
+    let parts = file.trim_end_matches(".rs").split('/');
+    let mut module: Vec<String> = parts.filter(|part| *part != "src").map(str::to_owned).collect();
+    if module.last().is_some_and(|last| last == "mod" || last == "lib") {
+        module.pop();
+    }
+    module
+}
+
 fn is_method_call(tokens: &[TokenTree], index: usize) -> bool {
     is_punct(tokens[..index].last(), '.')
         && matches!(tokens.get(index + 1), Some(TokenTree::Group(_)))
@@ -330,6 +338,7 @@ fn path_at(tokens: &[TokenTree]) -> (Vec<String>, usize) {
         && let Some(TokenTree::Ident(word)) = tokens.get(index + 2)
     {
         path.push(unraw(word));
+        // Skip the two colons and the name.
         index += 3;
     }
     (path, index)

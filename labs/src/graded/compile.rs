@@ -57,6 +57,7 @@ pub fn culprits(
     errors: &[(String, CompileError)],
     stub_of: impl Fn(&str) -> Option<Vec<u8>>,
 ) -> BTreeMap<String, CompileError> {
+    // Blame each student's file that has an error, with its first one.
     let mut culprits = BTreeMap::new();
     for (path, error) in errors.iter().filter(|(path, _)| files.contains_key(path)) {
         culprits.entry(path.clone()).or_insert_with(|| error.clone());
@@ -65,7 +66,7 @@ pub fn culprits(
         return culprits;
     }
 
-    // The error is in a kit file, because a student's file lacks an item that the kit uses.
+    // The errors are all in the kit's files. Blame the files that lack an item that the kit uses.
     for (path, bytes) in files {
         if let Some(message) = stub_of(path).and_then(|stub| missing_item(&stub, bytes)) {
             let message = format!(
@@ -75,6 +76,7 @@ pub fn culprits(
         }
     }
 
+    // As a last resort, blame the last file, on which the fewest parts depend.
     if culprits.is_empty()
         && let (Some(path), Some((_, error))) = (last_file(list, files), errors.first())
     {

@@ -60,6 +60,8 @@ struct Span {
 /// Turns off the lints that are errors in Cargo's JSON `messages`, without moving any line. Returns
 /// whether `sources` has changed, in which case the build should be repeated.
 pub fn relax(messages: &str, sources: &mut Files) -> bool {
+    // Find the lints that are errors. Each is denied by an attribute, whose lint name will be
+    // replaced, or by default, in which case it will be allowed for the whole crate.
     let mut denied_names = BTreeSet::new();
     let mut denied_by_default = BTreeSet::new();
     for line in messages.lines().filter_map(|line| serde_json::from_str::<Line>(line).ok()) {
@@ -70,7 +72,9 @@ pub fn relax(messages: &str, sources: &mut Files) -> bool {
         }
         match message.children.into_iter().find(|note| note.message == ATTRIBUTE_NOTE) {
             Some(note) => denied_names.extend(note.spans),
-            None => denied_by_default.extend([(target.src_path, code)]),
+            None => {
+                denied_by_default.insert((target.src_path, code));
+            }
         }
     }
 
@@ -85,11 +89,12 @@ pub fn relax(messages: &str, sources: &mut Files) -> bool {
     has_changed
 }
 
-/// Other errors have codes such as `E0308`.
+/// Returns whether the text looks like a lint's name. Other errors have codes such as `E0308`.
 fn is_lint_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'))
 }
 
+/// Replaces the lint name at `span` with [`IGNORED_LINT`]. Returns whether it has done so.
 fn replace_name(sources: &mut Files, span: &Span) -> bool {
     let Some(bytes) = sources.get_mut(&span.file_name.replace('\\', "/")) else { return false };
     let Some(range) = str::from_utf8(bytes).ok().and_then(|text| find_name(text, span)) else {
@@ -104,14 +109,21 @@ fn replace_name(sources: &mut Files, span: &Span) -> bool {
 fn find_name(text: &str, span: &Span) -> Option<Range<usize>> {
     let earlier_lines = text.split_inclusive('\n').take(span.line_start.checked_sub(1)?);
     let line_offset: usize = earlier_lines.map(str::len).sum();
-    let offset = |column: usize| {
-        Some(line_offset + text[line_offset..].char_indices().nth(column.checked_sub(1)?)?.0)
-    };
-    let range = offset(span.column_start)?..offset(span.column_end)?;
-    is_lint_name(text.get(range.clone())?).then_some(range)
+    let rest = &text[line_offset..];
+    let start = line_offset + column_offset(rest, span.column_start)?;
+    let end = line_offset + column_offset(rest, span.column_end)?;
+    if is_lint_name(text.get(start..end)?) { Some(start..end) } else { None }
 }
 
+/// Returns the byte offset of a column, which counts characters from 1.
+fn column_offset(text: &str, column: usize) -> Option<usize> {
+    let (offset, _) = text.char_indices().nth(column.checked_sub(1)?)?;
+    Some(offset)
+}
+
+/// Allows a lint at the start of a crate's root file. Returns whether that has changed the file.
 fn allow_in_crate(sources: &mut Files, crate_root: &Path, lint: &str) -> bool {
+    // `crate_root` is absolute, so find the longest of the relative paths that it ends with.
     let candidates = sources.iter_mut().filter(|(path, _)| crate_root.ends_with(path));
     let Some((_, text)) = candidates.max_by_key(|(path, _)| path.len()) else { return false };
     let attribute = format!("#![allow({lint})] ");

@@ -6,16 +6,22 @@
 use std::io::Read;
 use tracecheck::text::Text;
 
+/// Like [`decode`], for callers that do not report invalid bytes.
+pub(crate) fn to_text(bytes: &[u8]) -> String {
+    let (text, _invalid_line) = decode(bytes);
+    text
+}
+
 /// Returns the text of a file, and the number of the first line with invalid bytes.
 ///
 /// Such bytes are usually accented characters in comments, from an editor that saves Latin-1. The
 /// compiler would reject the whole file, so each invalid byte is replaced with `\u{fffd}`. Guessing
 /// the character would be unreliable.
 pub fn decode(bytes: &[u8]) -> (String, Option<usize>) {
-    let mut text = Vec::with_capacity(bytes.len());
+    let mut converted = Vec::with_capacity(bytes.len());
     // Reading from memory cannot fail.
-    let _ = Text::new(bytes).read_to_end(&mut text);
-    let (text, line) = match String::from_utf8(text) {
+    let _ = Text::new(bytes).read_to_end(&mut converted);
+    let (text, invalid_line) = match String::from_utf8(converted) {
         Ok(text) => (text, None),
         Err(error) => {
             let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
@@ -23,5 +29,5 @@ pub fn decode(bytes: &[u8]) -> (String, Option<usize>) {
             (String::from_utf8_lossy(error.as_bytes()).into_owned(), Some(line))
         }
     };
-    (text.replace("\r\n", "\n"), line)
+    (text.replace("\r\n", "\n"), invalid_line)
 }

@@ -61,6 +61,8 @@ impl<'a> HintBook<'a> {
             self.functions().filter(|topic| topic.is_function(name)).collect();
         let tests = self.tests().filter(|topic| topic.name().starts_with(name) && !name.is_empty());
         let tests: Vec<Topic<'_>> = tests.collect();
+
+        // Functions take precedence over tests. Among several tests, an exact match wins.
         match (&functions[..], &tests[..]) {
             ([topic], _) | ([], [topic]) => Ok(*topic),
             ([], []) => Err(CliError::usage(self.unknown_topic_message(name))),
@@ -84,31 +86,27 @@ impl<'a> HintBook<'a> {
         }
     }
 
+    /// Returns a topic for each function that has hints.
     fn functions(&self) -> impl Iterator<Item = Topic<'_>> {
-        let parts = self.course.parts.iter().zip(&self.parts);
-        parts.flat_map(move |(part, hints)| {
-            hints.functions.iter().filter_map(move |hints| {
-                let function =
-                    part.functions.iter().find(|function| function.name == hints.name)?;
+        let mut topics = Vec::new();
+        for (part, part_hints) in self.course.parts.iter().zip(&self.parts) {
+            for hints in &part_hints.functions {
+                let function = part.functions.iter().find(|function| function.name == hints.name);
+                let Some(function) = function else { continue };
                 let all_hints = self.parts.iter().flat_map(|part| &part.functions);
                 let is_ambiguous = all_hints.filter(|other| other.name == hints.name).count() > 1;
-                Some(Topic::Function { part, function, hints, is_ambiguous })
-            })
-        })
+                topics.push(Topic::Function { part, function, hints, is_ambiguous });
+            }
+        }
+        topics.into_iter()
     }
 
+    /// Returns a topic for each test that has hints.
     fn tests(&self) -> impl Iterator<Item = Topic<'_>> {
-        let test = |hints: &Hints| {
-            self.course
-                .parts
-                .iter()
-                .flat_map(|part| &part.tests)
-                .find(|test| test.name == hints.name)
-        };
-        self.parts
-            .iter()
-            .flat_map(|part| &part.tests)
-            .map(move |hints| Topic::Test(test(hints), hints))
+        self.parts.iter().flat_map(|part| &part.tests).map(|hints| {
+            let mut tests = self.course.parts.iter().flat_map(|part| &part.tests);
+            Topic::Test(tests.find(|test| test.name == hints.name), hints)
+        })
     }
 
     fn unknown_topic_message(&self, name: &str) -> String {
@@ -166,11 +164,13 @@ impl Topic<'_> {
                 None => format!("{} ({})", function.name, part.lab),
             },
             Topic::Test(test, hints) => {
-                let result = match test.map(|test| (test.result, test.is_stale)) {
-                    None | Some((Outcome::Unknown, _)) => "",
-                    Some((Outcome::Passed, _)) => ", which passed in the last run",
-                    Some((Outcome::Failed(_), false)) => ", which fails",
-                    Some((Outcome::Failed(_), true)) => ", which failed before your latest changes",
+                let result = match test {
+                    None | Some(Test { result: Outcome::Unknown, .. }) => "",
+                    Some(Test { result: Outcome::Passed, .. }) => ", which passed in the last run",
+                    Some(Test { is_stale: true, .. }) => {
+                        ", which failed before your latest changes"
+                    }
+                    Some(_) => ", which fails",
                 };
                 format!("{}{result}", hints.name)
             }

@@ -11,13 +11,20 @@ use toml_edit::{DocumentMut, Item};
 
 pub(crate) const MANIFEST: &str = "Cargo.toml";
 
-/// Each kind of target that Cargo finds by itself: its table, the key that turns the search off,
-/// and its folder.
-const TARGET_KINDS: [[&str; 3]; 4] = [
-    ["bin", "autobins", "src/bin"],
-    ["test", "autotests", "tests"],
-    ["bench", "autobenches", "benches"],
-    ["example", "autoexamples", "examples"],
+/// A kind of target that Cargo finds by itself.
+struct TargetKind {
+    /// The manifest's table that lists such targets.
+    table: &'static str,
+    /// The key in `[package]` that turns the search on or off.
+    auto_key: &'static str,
+    folder: &'static str,
+}
+
+const TARGET_KINDS: [TargetKind; 4] = [
+    TargetKind { table: "bin", auto_key: "autobins", folder: "src/bin" },
+    TargetKind { table: "test", auto_key: "autotests", folder: "tests" },
+    TargetKind { table: "bench", auto_key: "autobenches", folder: "benches" },
+    TargetKind { table: "example", auto_key: "autoexamples", folder: "examples" },
 ];
 
 /// The manifest of a crate or of the workspace.
@@ -58,16 +65,19 @@ impl Manifest {
         let mut patterns: Vec<String> = declared.chain(defaults).map(str::to_owned).collect();
 
         // Add the targets that the manifest lists, and those that Cargo searches for.
-        for [table, switch, folder] in TARGET_KINDS {
+        for TargetKind { table, auto_key, folder } in TARGET_KINDS {
             let mut names = Vec::new();
-            if self.get("package", switch).and_then(Item::as_bool).unwrap_or(true) {
+            if self.get("package", auto_key).and_then(Item::as_bool).unwrap_or(true) {
                 names.push("*");
             }
-            for target in
-                self.document.get(table).and_then(Item::as_array_of_tables).into_iter().flatten()
-            {
-                patterns.extend(target.get("path").and_then(Item::as_str).map(str::to_owned));
-                names.extend(target.get("name").and_then(Item::as_str));
+            let listed = self.document.get(table).and_then(Item::as_array_of_tables);
+            for target in listed.into_iter().flatten() {
+                if let Some(path) = target.get("path").and_then(Item::as_str) {
+                    patterns.push(path.to_owned());
+                }
+                if let Some(name) = target.get("name").and_then(Item::as_str) {
+                    names.push(name);
+                }
             }
             for name in names {
                 patterns
@@ -85,12 +95,19 @@ impl Manifest {
             let lists = ["dependencies", "dev-dependencies", "build-dependencies"]
                 .map(|kind| table.get(kind));
             for (name, dependency) in lists.into_iter().flat_map(entries) {
-                let inherited =
-                    || workspace.folder_of(workspace.get("workspace", "dependencies")?.get(name)?);
-                folders.extend(self.folder_of(dependency).or_else(inherited));
+                // The path is either given here, or inherited from the workspace.
+                let folder = self.folder_of(dependency).or_else(|| workspace.shared_folder(name));
+                if let Some(folder) = folder {
+                    folders.push(folder);
+                }
             }
         }
         folders
+    }
+
+    /// Returns the folder of a crate in `[workspace.dependencies]`, if it has a path.
+    fn shared_folder(&self, name: &str) -> Option<String> {
+        self.folder_of(self.get("workspace", "dependencies")?.get(name)?)
     }
 
     fn folder_of(&self, dependency: &Item) -> Option<String> {
@@ -194,11 +211,14 @@ enum Module<'a> {
 fn declared_module(mut line: &str) -> Option<Module<'_>> {
     // Skip the attributes and the visibility.
     while line.starts_with("#[") {
-        line = line.split_once(']')?.1.trim_ascii_start();
+        let (_, after_attribute) = line.split_once(']')?;
+        line = after_attribute.trim_ascii_start();
     }
-    if let Some(rest) = line.strip_prefix("pub") {
-        line =
-            if rest.starts_with('(') { rest.split_once(')')?.1 } else { rest }.trim_ascii_start();
+    if line.starts_with("pub(") {
+        let (_, after_visibility) = line.split_once(')')?;
+        line = after_visibility.trim_ascii_start();
+    } else if let Some(after_visibility) = line.strip_prefix("pub") {
+        line = after_visibility.trim_ascii_start();
     }
 
     let rest = line.strip_prefix("mod ")?;
@@ -214,7 +234,9 @@ pub(crate) fn join(folder: &str, relative: &str) -> Option<String> {
     for name in folder.split('/').chain(relative.split('/')) {
         match name {
             "" | "." => {}
-            ".." => drop(names.pop()?),
+            ".." => {
+                names.pop()?;
+            }
             _ => names.push(name),
         }
     }

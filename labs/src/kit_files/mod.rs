@@ -31,6 +31,8 @@ pub fn read(root: &Path) -> anyhow::Result<Files> {
     if let Ok(list) = StudentFiles::load(root) {
         sources.extend(list.all().flat_map(|part| part.files.clone()));
     }
+
+    // Read the sources, following their modules and included files. Then add the listed files.
     while let Some(path) = sources.pop() {
         if kit.contains_key(&path) || !root.join(&path).is_file() {
             continue;
@@ -42,6 +44,7 @@ pub fn read(root: &Path) -> anyhow::Result<Files> {
     }
     kit.extend(files::read(root, listed_files(root)?)?);
 
+    // Drop the files that git ignores.
     if let Some(visible) = files::not_ignored(root)? {
         // Git lists a submodule or a nested repository as one entry.
         let visible: BTreeSet<&str> =
@@ -83,14 +86,15 @@ pub fn left_out(root: &Path, kit: &Files) -> anyhow::Result<BTreeSet<String>> {
 /// See [`read`].
 pub fn describe_left_out(root: &Path) -> anyhow::Result<Option<String>> {
     let paths = left_out(root, &read(root)?)?;
+    if paths.is_empty() {
+        return Ok(None);
+    }
     let lines: String =
         paths.iter().map(|path| format!("  {}\n", path.replace(char::is_control, "?"))).collect();
-    Ok((!paths.is_empty()).then(|| {
-        format!(
-            "Left out, because they are not part of the kit:\n{lines}To include a file, list it in \
-             {LIST_PATH} and make sure that git does not ignore it."
-        )
-    }))
+    Ok(Some(format!(
+        "Left out, because they are not part of the kit:\n{lines}To include a file, list it in \
+         {LIST_PATH} and make sure that git does not ignore it."
+    )))
 }
 
 /// Returns the folders that contain a file, innermost first.
@@ -122,6 +126,7 @@ fn crate_roots(root: &Path) -> anyhow::Result<Vec<String>> {
     Ok(roots)
 }
 
+/// Returns the kit's two lists, and the files that match the patterns in [`LIST_PATH`].
 fn listed_files(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut paths = vec![LIST_PATH.to_owned(), student_files::PATH.to_owned()];
     if root.join(LIST_PATH).exists() {

@@ -2,6 +2,7 @@
 //! one line per minute.
 
 use super::text::duration;
+use crate::layout::WIDTH;
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 use std::fmt::Write;
 use std::io::IsTerminal;
@@ -9,6 +10,8 @@ use std::time::{Duration, Instant};
 
 /// The interval between progress lines when the output is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(60);
+/// Below this speed, no remaining time is estimated.
+const MIN_RUNS_PER_S: f64 = 0.1;
 
 pub(super) struct Bar {
     bar: ProgressBar,
@@ -29,15 +32,14 @@ struct Speed {
 impl Speed {
     /// Returns the runs per second and the remaining time.
     fn describe(self, completed: u64, total: u64) -> String {
-        let speed = completed.saturating_sub(self.completed_before) as f64
-            / self.started_at.elapsed().as_secs_f64().max(1e-3);
-        if speed < 0.1 {
+        let new_runs = completed.saturating_sub(self.completed_before) as f64;
+        let elapsed_s = self.started_at.elapsed().as_secs_f64().max(0.001);
+        let runs_per_s = new_runs / elapsed_s;
+        if runs_per_s < MIN_RUNS_PER_S {
             return "starting".to_owned();
         }
-        format!(
-            "{speed:.0} runs/s, {} left",
-            duration(total.saturating_sub(completed) as f64 / speed)
-        )
+        let remaining_s = total.saturating_sub(completed) as f64 / runs_per_s;
+        format!("{runs_per_s:.0} runs/s, {} left", duration(remaining_s))
     }
 }
 
@@ -55,7 +57,8 @@ impl Bar {
         let style =
             style.unwrap_or_else(|_| ProgressStyle::default_bar()).with_key("speed", describe);
         let bar = ProgressBar::new(runs).with_style(style).with_position(completed);
-        Bar { bar, speed, last_line: (!std::io::stderr().is_terminal()).then(Instant::now) }
+        let last_line = if std::io::stderr().is_terminal() { None } else { Some(Instant::now()) };
+        Bar { bar, speed, last_line }
     }
 
     /// Starts a batch for this scenario, with `completed` runs completed. Resets the position,
@@ -79,7 +82,7 @@ impl Bar {
 
     /// Prints lines above the bar.
     pub(super) fn print(&self, text: &str) {
-        self.bar.suspend(|| eprintln!("{}", textwrap::fill(text, 80)));
+        self.bar.suspend(|| eprintln!("{}", textwrap::fill(text, WIDTH)));
     }
 }
 

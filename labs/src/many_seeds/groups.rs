@@ -64,15 +64,20 @@ pub fn group_by_cause(all_failures: impl IntoIterator<Item = Failures>) -> Vec<G
 /// Builds a group from all failures with the same cause.
 fn group(cause: String, not_judged: bool, members: &[Failures]) -> Option<Group> {
     // A run with an unknown event count is chosen as the representative only as a last resort.
-    let first = members.iter().min_by_key(|member| (member.smallest.is_none(), member.smallest))?;
+    let representative =
+        members.iter().min_by_key(|member| (member.smallest.is_none(), member.smallest))?;
+    let seed = match representative.smallest {
+        Some(smallest) => smallest.seed,
+        None => *representative.seeds.first()?,
+    };
     Some(Group {
         cause,
         not_judged,
         runs: members.iter().map(|member| member.seeds.len() as u64).sum(),
-        test: first.scenario.clone(),
-        seed: first.smallest.map(|smallest| smallest.seed).or(first.seeds.first().copied())?,
-        events: first.smallest.map(|smallest| smallest.events),
-        sentence: first.sentence.clone(),
+        test: representative.scenario.clone(),
+        seed,
+        events: representative.smallest.map(|smallest| smallest.events),
+        sentence: representative.sentence.clone(),
         seeds: members
             .iter()
             .map(|member| (member.scenario.clone(), member.seeds.clone()))

@@ -169,6 +169,7 @@ impl Progress {
     /// # Errors
     /// Returns an error if the batch cannot be written.
     pub fn record(&mut self, mut batch: Batch) -> Result<(), CliError> {
+        // Store the report and the trace of each cause only once.
         for failures in &mut batch.failures {
             if self.has_failed(&batch.scenario, &failures.cause) {
                 failures.report.clear();
@@ -254,6 +255,8 @@ pub(super) fn check_directory(directory: &Path) -> Result<(), CliError> {
             )));
         }
     }
+
+    // Prove that the directory is writable, by creating a temporary file in it.
     let result = fs::create_dir_all(directory).and_then(|()| tempfile::tempfile_in(directory));
     result.map(drop).map_err(|error| unusable_dir_error(directory, &error))
 }
@@ -310,14 +313,16 @@ fn read(
     check_identity(first, identity, directory)?;
 
     for (number, line) in lines {
-        let batch = serde_json::from_slice(line).ok().filter(|batch| is_next(batch, &scenarios));
-        let batch = batch.ok_or_else(|| {
-            CliError::usage(format!(
-                "line {number} of {} is corrupt, so there is no way to tell which seeds were run: \
-                 start over with --fresh",
-                directory.join(PROGRESS_FILE).display()
-            ))
-        })?;
+        let batch = match serde_json::from_slice(line) {
+            Ok(batch) if is_next(&batch, &scenarios) => batch,
+            _ => {
+                return Err(CliError::usage(format!(
+                    "line {number} of {} is corrupt, so there is no way to tell which seeds were \
+                     run: start over with --fresh",
+                    directory.join(PROGRESS_FILE).display()
+                )));
+            }
+        };
         scenarios.entry(batch.scenario.clone()).or_default().add(batch);
     }
     Ok(scenarios)

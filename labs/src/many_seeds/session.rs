@@ -23,8 +23,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 /// The target duration of a batch. If the command is killed, the current batch is lost.
 const BATCH_DURATION: Duration = Duration::from_secs(2);
-/// Slow scenarios exceed the target: a smaller batch would leave jobs idle, and every batch runs
-/// its first seed twice.
+/// The minimum size of a batch, even if a slow scenario then exceeds the target duration. A smaller
+/// batch would leave jobs idle, and every batch runs its first seed twice.
 const MIN_SEEDS_PER_JOB: u64 = 8;
 /// The number of seeds in a scenario's first batch.
 const INITIAL_BATCH_SIZE: u64 = 16;
@@ -69,8 +69,8 @@ impl Options<'_> {
 /// The scenarios of a `soak` or `stress` command, and their progress.
 pub(crate) struct Session {
     pub(crate) progress: Progress,
-    /// The scenarios and their programs, in program order.
-    pub(crate) scenarios: Vec<(Binary, Listed)>,
+    /// The selected tests, in program order.
+    pub(crate) tests: Vec<RunnableTest>,
     /// The build directory of the test programs.
     pub(crate) target: PathBuf,
     from: u64,
@@ -78,6 +78,12 @@ pub(crate) struct Session {
     end: u64,
     jobs: usize,
     stops_at_crash: bool,
+}
+
+/// A scenario, and the session's copy of the program that contains it.
+pub(crate) struct RunnableTest {
+    pub(crate) program: Binary,
+    pub(crate) scenario: Listed,
 }
 
 /// The size of a scenario's upcoming batches.
@@ -100,11 +106,17 @@ impl BatchSize {
         }
     }
 
-    /// Reduces the size after the program crashed in a batch with `results` completed runs. The
-    /// crashing seed is among the next `jobs` seeds.
+    /// Prepares to find the seed that has crashed the program after `results` completed runs. The
+    /// next batch repeats those runs. The crashing seed is among the `jobs` seeds that follow them,
+    /// so these then run one at a time.
     fn narrow(&mut self, results: u64, jobs: usize) {
-        self.seeds = results.max(1);
-        self.single_seed_batches = jobs.saturating_add(usize::from(results > 0));
+        if results == 0 {
+            self.seeds = 1;
+            self.single_seed_batches = jobs;
+        } else {
+            self.seeds = results;
+            self.single_seed_batches = jobs.saturating_add(1);
+        }
     }
 }
 
@@ -138,23 +150,27 @@ impl Session {
         };
         let progress = Progress::open(&directory, identity, *fresh)?;
 
-        let mut scenarios = Vec::new();
-        for (index, selected) in selected.iter().enumerate() {
-            let program = selected.suite.binary.copy_to(&progress.program_path(index))?;
-            scenarios.extend(
-                selected.scenarios.iter().map(|scenario| (program.clone(), scenario.clone())),
-            );
+        let mut tests = Vec::new();
+        for (index, selection) in selected.into_iter().enumerate() {
+            let program = selection.suite.binary.copy_to(&progress.program_path(index))?;
+            for scenario in selection.scenarios {
+                tests.push(RunnableTest { program: program.clone(), scenario });
+            }
         }
 
         Ok(Session {
             progress,
-            scenarios,
+            tests,
             target,
             from: *from,
             end: options.end()?,
             jobs: jobs.map_or_else(run::default_jobs, std::num::NonZeroUsize::get),
             stops_at_crash: options.stops_at_crash,
         })
+    }
+
+    pub(crate) fn scenarios(&self) -> impl Iterator<Item = &Listed> {
+        self.tests.iter().map(|test| &test.scenario)
     }
 
     /// Returns the total number of runs for this scenario.
@@ -173,9 +189,8 @@ impl Session {
 
     /// Returns the number of finished runs.
     fn completed_runs(&self) -> u64 {
-        self.scenarios
-            .iter()
-            .map(|(_, scenario)| self.total_runs(scenario) - self.remaining_runs(scenario))
+        self.scenarios()
+            .map(|scenario| self.total_runs(scenario) - self.remaining_runs(scenario))
             .sum()
     }
 
@@ -185,7 +200,7 @@ impl Session {
     /// Returns an error if a batch cannot be saved, or if the test program crashes and the options
     /// say to stop on a crash.
     pub(crate) fn run(&mut self) -> Result<(), CliError> {
-        let total = self.scenarios.iter().map(|(_, scenario)| self.total_runs(scenario)).sum();
+        let total = self.scenarios().map(|scenario| self.total_runs(scenario)).sum();
         let completed = self.completed_runs();
         announce(completed, total);
         eprintln!("Progress: {}", relative_path(self.progress.directory()));
@@ -196,14 +211,16 @@ impl Session {
         self.progress.delete_report()?;
         let mut bar = Bar::new(total, completed);
         let mut sizes: Vec<BatchSize> = self
-            .scenarios
+            .tests
             .iter()
             .map(|_| BatchSize { seeds: INITIAL_BATCH_SIZE, single_seed_batches: 0 })
             .collect();
         while let Some(next) = self.next_scenario() {
-            bar.begin_batch(&self.scenarios[next].1.name, self.completed_runs());
+            bar.begin_batch(&self.tests[next].scenario.name, self.completed_runs());
             let start = Instant::now();
             let size = &mut sizes[next];
+
+            // If the program crashes, retry in smaller batches until a single seed is to blame.
             let batch = match self.run_batch(next, size.seeds, &mut bar)? {
                 Outcome::Finished(batch) => batch,
                 Outcome::Crashed { status, .. } if size.seeds == 1 => {
@@ -223,12 +240,13 @@ impl Session {
     /// Returns the scenario with the most remaining runs, so that all advance evenly. Scripts,
     /// which run only once, come first.
     fn next_scenario(&self) -> Option<usize> {
-        let unfinished_scenarios = (0..self.scenarios.len())
-            .filter(|index| self.remaining_runs(&self.scenarios[*index].1) > 0);
-        unfinished_scenarios.max_by_key(|index| {
-            let scenario = &self.scenarios[*index].1;
-            (!scenario.seeded, self.remaining_runs(scenario), std::cmp::Reverse(*index))
-        })
+        let unfinished =
+            self.scenarios().enumerate().filter(|(_, scenario)| self.remaining_runs(scenario) > 0);
+        let (index, _) = unfinished.max_by_key(|(index, scenario)| {
+            let is_script = !scenario.seeded;
+            (is_script, self.remaining_runs(scenario), std::cmp::Reverse(*index))
+        })?;
+        Some(index)
     }
 
     /// Returns the first seed of the scenario's next batch.
@@ -242,11 +260,11 @@ impl Session {
 
     /// Runs the next seeds of a scenario.
     fn run_batch(&self, index: usize, seeds: u64, bar: &mut Bar) -> Result<Outcome, CliError> {
-        let (program, scenario) = &self.scenarios[index];
+        let RunnableTest { program, scenario } = &self.tests[index];
         let from = self.first_seed(scenario);
         let to = from + seeds.min(self.remaining_runs(scenario));
         let start = Instant::now();
-        let cpu = children_cpu();
+        let cpu_before = children_cpu();
         let command = self.batch_command(program, scenario, from, to);
 
         let mut totals = Totals::default();
@@ -267,8 +285,9 @@ impl Session {
             return Ok(Outcome::Crashed { status, results: totals.runs });
         }
 
-        let cpu_ms =
-            children_cpu().zip(cpu).map(|(after, before)| millis(after.saturating_sub(before)));
+        let cpu_ms = children_cpu()
+            .zip(cpu_before)
+            .map(|(after, before)| millis(after.saturating_sub(before)));
         let time_spent = TimeSpent { wall_ms: millis(start.elapsed()), cpu_ms };
         Ok(Outcome::Finished(Batch {
             scenario: scenario.name.clone(),
@@ -318,7 +337,7 @@ impl Session {
         status: ExitStatus,
         bar: &Bar,
     ) -> Result<Batch, CliError> {
-        let (program, scenario) = &self.scenarios[index];
+        let RunnableTest { program, scenario } = &self.tests[index];
         let name = &scenario.name;
         let seed = self.first_seed(scenario);
         // The user has seen the program's own error.
@@ -350,7 +369,7 @@ impl Session {
         render_text: impl FnOnce(&str) -> String,
     ) -> Result<(), CliError> {
         self.progress.write_report(json)?;
-        for (program, _) in &self.scenarios {
+        for RunnableTest { program, .. } in &self.tests {
             // If a program cannot be deleted, it only wastes disk space. Several scenarios may
             // share a program.
             let _ = std::fs::remove_file(program.path());
@@ -390,7 +409,8 @@ fn hash(suites: &[Suite]) -> Result<String, CliError> {
     }
 
     if std::env::var_os(external::OPTION_VAR).is_some() {
-        // Nothing shows whether such a program has changed, so its runs are never resumed.
+        // Hash the time, so that runs with `--core` are never resumed. Nothing shows whether that
+        // program has changed.
         hasher.update(format!("{:?}", std::time::SystemTime::now()).as_bytes());
     } else if let Some(command) = external::command() {
         hasher.update(command.as_bytes());

@@ -140,7 +140,7 @@ pub fn main(arguments: &SoakArguments) -> Result<ExitCode, CliError> {
     let (suites, sources) = suites(arguments)?;
     let mut session = Session::open(&options, &suites)?;
     session.run()?;
-    let scenarios = session.scenarios.iter().map(|(_, scenario)| scenario);
+    let scenarios = session.scenarios();
     let report = Report::from_progress(&session.progress, scenarios, &arguments.labs, sources);
     session.finish(&text::json(&report), arguments.common.format, |file| render(&report, file))?;
     Ok(if report.failed > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS })

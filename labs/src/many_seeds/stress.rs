@@ -60,13 +60,11 @@ pub fn main(arguments: &StressArguments) -> Result<ExitCode, CliError> {
         stops_at_crash: false,
     };
     options.check()?;
-    let (suites, kit) = shrink::suites(arguments.common.binary.as_deref(), &arguments.tests)?;
+    let (suites, kit_fingerprint) =
+        shrink::suites(arguments.common.binary.as_deref(), &arguments.tests)?;
     let mut session = Session::open(&options, &suites)?;
     session.run()?;
-    let mut report = Report::from_progress(
-        &session.progress,
-        session.scenarios.iter().map(|(_, listed)| listed),
-    );
+    let mut report = Report::from_progress(&session.progress, session.scenarios());
 
     // Shrink one run for each of the most frequent causes.
     if !arguments.no_shrink {
@@ -77,7 +75,7 @@ pub fn main(arguments: &StressArguments) -> Result<ExitCode, CliError> {
         for group in
             report.groups.iter_mut().filter(|group| !group.not_judged).take(MAX_SHRUNK_GROUPS)
         {
-            shrink_run(group, &session, kit.clone(), &folder)?;
+            shrink_run(group, &session, kit_fingerprint.clone(), &folder)?;
         }
     }
     session.finish(&text::json(&report), arguments.common.format, |file| render(&report, file))?;
@@ -90,17 +88,16 @@ pub fn main(arguments: &StressArguments) -> Result<ExitCode, CliError> {
 fn shrink_run(
     group: &mut Group,
     session: &Session,
-    kit: Option<String>,
+    kit_fingerprint: Option<String>,
     folder: &Path,
 ) -> Result<(), CliError> {
-    let Some((program, _)) = session.scenarios.iter().find(|(_, listed)| listed.name == group.test)
-    else {
+    let Some(test) = session.tests.iter().find(|test| test.scenario.name == group.test) else {
         return Ok(());
     };
-    match program.shrink(&group.test, group.seed, None) {
+    match test.program.shrink(&group.test, group.seed, None) {
         Ok(shrunk) => {
             let path = folder.join(shrink::file_name(&group.test, group.seed));
-            shrink::write(&Schedule::from_shrunk(&shrunk, kit), &shrunk, &path)?;
+            shrink::write(&Schedule::from_shrunk(&shrunk, kit_fingerprint), &shrunk, &path)?;
             group.file = Some(shrink::relative_path(&path));
             group.shrunk = Some(shrunk);
         }

@@ -120,7 +120,7 @@ fn describe(out: &mut String, group: &Group) {
     // Prefer the shrunk run's sentence, because its numbers match the trace shown on replay.
     let message = group.shrunk.as_ref().map_or(&group.sentence, |shrunk| &shrunk.sentence);
     row(out, "happened", message);
-    row(out, "seeds", &seeds(group));
+    row(out, "seeds", &describe_seeds(group));
     if let Some(shrunk) = &group.shrunk {
         row(out, "smaller", &changes(shrunk));
         for line in describe_remaining(shrunk, MAX_FAULTS) {
@@ -140,17 +140,17 @@ fn describe(out: &mut String, group: &Group) {
     out.push_str(&format!("  {label:<12}{}\n", group.replay()));
 }
 
-fn seeds(group: &Group) -> String {
-    let describe_scenario = |(test, seeds): (&String, &Vec<u64>)| {
-        let ranges = table::abbreviate_seeds(seeds);
-        let ranges = match ranges.match_indices(", ").nth(MAX_RANGES - 1) {
-            Some((end, _)) => format!("{}, …", &ranges[..end]),
-            None => ranges,
-        };
-        if group.seeds.len() == 1 { ranges } else { format!("{test} {ranges}") }
-    };
-    let mut texts: Vec<String> =
-        group.seeds.iter().take(MAX_SCENARIOS).map(describe_scenario).collect();
+/// Lists a group's first seeds, by scenario if it has several.
+fn describe_seeds(group: &Group) -> String {
+    let mut texts = Vec::new();
+    for (test, seeds) in group.seeds.iter().take(MAX_SCENARIOS) {
+        // Cut the list at the comma after the last range that is shown.
+        let mut ranges = table::abbreviate_seeds(seeds);
+        if let Some((end, _)) = ranges.match_indices(", ").nth(MAX_RANGES - 1) {
+            ranges = format!("{}, …", &ranges[..end]);
+        }
+        texts.push(if group.seeds.len() == 1 { ranges } else { format!("{test} {ranges}") });
+    }
     if group.seeds.len() > MAX_SCENARIOS {
         texts.push(format!("and {} more scenarios", group.seeds.len() - MAX_SCENARIOS));
     }
@@ -159,10 +159,18 @@ fn seeds(group: &Group) -> String {
 
 /// Formats a duration in readable units.
 pub(super) fn duration(seconds: f64) -> String {
-    match seconds as u64 {
-        0..60 => format!("{seconds:.1} s"),
-        secs @ 60..3_600 => format!("{} min {} s", secs / 60, secs % 60),
-        secs @ 3_600..172_800 => format!("{} h {} min", secs / 3_600, secs / 60 % 60),
-        secs => format!("{} days {} h", secs / 86_400, secs / 3_600 % 24),
+    const MINUTE: u64 = 60;
+    const HOUR: u64 = 60 * MINUTE;
+    const DAY: u64 = 24 * HOUR;
+
+    let whole = seconds as u64;
+    if whole < MINUTE {
+        format!("{seconds:.1} s")
+    } else if whole < HOUR {
+        format!("{} min {} s", whole / MINUTE, whole % MINUTE)
+    } else if whole < 2 * DAY {
+        format!("{} h {} min", whole / HOUR, whole % HOUR / MINUTE)
+    } else {
+        format!("{} days {} h", whole / DAY, whole % DAY / HOUR)
     }
 }

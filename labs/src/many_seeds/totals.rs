@@ -28,7 +28,7 @@ impl Totals {
     pub fn from_run(run: &RunLine) -> Totals {
         Totals {
             runs: 1,
-            failed: u64::from(run.verdict != RunVerdict::Pass),
+            failed: if run.verdict == RunVerdict::Pass { 0 } else { 1 },
             events: run.events,
             virtual_ns: run.virtual_ns,
             rpcs: run.rpcs,
@@ -153,11 +153,15 @@ impl Failures {
     /// Merges later failures into the entry with the same scenario and cause.
     pub(super) fn merge(entries: &mut Vec<Failures>, new: Failures) {
         let is_same =
-            |entry: &&mut Failures| (&entry.scenario, &entry.cause) == (&new.scenario, &new.cause);
+            |entry: &&mut Failures| entry.scenario == new.scenario && entry.cause == new.cause;
         match entries.iter_mut().find(is_same) {
             Some(known) => {
                 known.seeds.extend(new.seeds);
-                known.smallest = known.smallest.into_iter().chain(new.smallest).min();
+                if let Some(run) = new.smallest
+                    && known.smallest.is_none_or(|smallest| run < smallest)
+                {
+                    known.smallest = Some(run);
+                }
             }
             None => entries.push(new),
         }

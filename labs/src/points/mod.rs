@@ -26,7 +26,8 @@ const DEFAULT_CEILING_FRACTION: f64 = 0.5;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scoring {
-    /// The rules of grades that name none: no deductions, and every part of a lab can be capped.
+    /// The rules of older grades, which do not record theirs: no deductions, and every part of a
+    /// lab can be capped.
     #[default]
     Original,
     /// The rules of this module's documentation.
@@ -78,28 +79,28 @@ pub fn score_with<'a>(
     parts: impl IntoIterator<Item = (&'a str, &'a [TestResult], Scoring)>,
     fraction: Option<f64>,
 ) -> Vec<ScoredPart<'a>> {
-    let mut seen_causes = BTreeSet::new();
+    let mut covered_causes = BTreeSet::new();
     let mut capped_labs = BTreeSet::new();
     let mut scored = Vec::new();
     for (name, results, scoring) in parts {
         let losses =
             results.iter().filter(|result| result.status == Status::Failed && result.loses_data);
         let max: f64 = results.iter().map(|result| result.worth).sum();
-        let points = max * fraction.unwrap_or(DEFAULT_CEILING_FRACTION);
+        let cap = max * fraction.unwrap_or(DEFAULT_CEILING_FRACTION);
         let is_original = scoring == Scoring::Original;
-        let can_be_capped = points < max && (is_original || !capped_labs.contains(lab(name)));
+        let can_be_capped = cap < max && (is_original || !capped_labs.contains(lab(name)));
 
         // Cap the part at its first data loss whose cause is not covered by an earlier cap.
-        let new_loss = losses.clone().find(|result| !seen_causes.contains(&result.cause));
+        let new_loss = losses.clone().find(|result| !covered_causes.contains(&result.cause));
         let mut ceiling = None;
         if can_be_capped && let Some(loss) = new_loss {
-            ceiling = Some(Ceiling { points, test: loss.test.clone() });
+            ceiling = Some(Ceiling { points: cap, test: loss.test.clone() });
             capped_labs.insert(lab(name));
         }
 
         // One bug often breaks several rules, so a lab's cap covers all causes in that lab.
         if is_original || capped_labs.contains(lab(name)) {
-            seen_causes.extend(losses.map(|result| &result.cause));
+            covered_causes.extend(losses.map(|result| &result.cause));
         }
         scored.push(ScoredPart { name, results, ceiling });
     }
@@ -130,9 +131,12 @@ impl ScoredPart<'_> {
     /// nothing about the `hidden` tests.
     pub fn explanations(&self, hidden: &BTreeSet<String>) -> Vec<String> {
         let mut messages = Vec::new();
-        messages.extend(self.deduction_message(hidden));
-        if self.ceiling.as_ref().is_some_and(|cap| !hidden.contains(&cap.test)) {
-            messages.extend(self.ceiling_message());
+        if let Some(message) = self.deduction_message(hidden) {
+            messages.push(message);
+        }
+        let is_cap_visible = self.ceiling.as_ref().is_some_and(|cap| !hidden.contains(&cap.test));
+        if is_cap_visible && let Some(message) = self.ceiling_message() {
+            messages.push(message);
         }
         messages
     }
@@ -180,7 +184,7 @@ impl std::iter::Sum for Points {
 }
 
 impl Points {
-    /// Returns whether the student has no graded results yet.
+    /// Returns whether all of the possible points still depend on ungraded tests.
     pub fn is_ungraded(&self) -> bool {
         self.ungraded > 0.0 && self.ungraded >= self.max && self.points == 0.0
     }

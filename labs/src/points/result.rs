@@ -195,6 +195,7 @@ impl TestResult {
     pub(super) fn score_if(&self, status: Status) -> f64 {
         match status {
             Status::Passed => self.worth,
+            // Subtract instead of negating, which would give -0.0 without a deduction.
             Status::Failed => 0.0 - self.deduction,
             Status::NotGraded => 0.0,
         }

@@ -125,6 +125,10 @@ impl PartProgress {
         self.functions.iter().filter(|function| !function.is_implemented)
     }
 
+    fn has_stubs(&self) -> bool {
+        self.stubs().next().is_some()
+    }
+
     /// Returns the tests that passed in their last run.
     pub fn passed(&self) -> impl Iterator<Item = &Test> {
         self.tests.iter().filter(|test| test.result == Outcome::Passed)
@@ -145,20 +149,20 @@ impl PartProgress {
     /// and nothing in this part can make them pass.
     #[must_use]
     pub fn without_blocked_tests(mut self) -> PartProgress {
-        if self.stubs().next().is_none() {
+        if !self.has_stubs() {
             self.tests.retain(|test| test.is_stale || !test.is_blocked());
         }
         self
     }
 
     /// Forgets passes that must belong to other code, for example to the solution in a shared build
-    /// directory: stubs pass no test, and a part with a stub does not pass all of them, unless the
-    /// stub was unused in this very code.
+    /// directory. That is so if the part has only stubs, which pass no test. It is also assumed if
+    /// the part has a stub, yet all of its tests passed with an earlier version of the code.
     #[must_use]
     pub fn without_impossible_results(mut self) -> PartProgress {
-        let is_stale =
+        let all_passed_earlier =
             self.tests.iter().all(|test| test.result == Outcome::Passed && test.is_stale);
-        if self.stubs().next().is_some() && (is_stale || !self.is_started()) {
+        if self.has_stubs() && (all_passed_earlier || !self.is_started()) {
             for test in self.tests.iter_mut().filter(|test| test.result == Outcome::Passed) {
                 test.result = Outcome::Unknown;
                 test.is_stale = false;
@@ -172,7 +176,7 @@ impl PartProgress {
     fn is_unfinished(&self) -> bool {
         let passed = self.passed().count();
         let is_partly_run = !self.is_provided && passed > 0 && passed < self.tests.len();
-        self.stubs().next().is_some() || self.failed().next().is_some() || is_partly_run
+        self.has_stubs() || self.failed().next().is_some() || is_partly_run
     }
 
     /// Returns whether at least one function in this part is implemented.
@@ -211,7 +215,7 @@ impl Course {
         let root = &workspace.root;
         let list = StudentFiles::load(root)?;
         let syllabus = Syllabus::load(root)?;
-        let last = ExplainedResult::load_all(&workspace.results_directory());
+        let last_results = ExplainedResult::load_all(&workspace.results_directory());
         let scenarios = scenarios(workspace);
         let provided = std::fs::read_to_string(root.join(student_files::SOLVED_PARTS_PATH))
             .unwrap_or_default();
@@ -225,7 +229,7 @@ impl Course {
                 is_provided: provided.lines().any(|line| line.trim() == part.lab),
                 is_extra: extra_parts.contains(part),
                 functions: functions(part, &hints, &read_part_files(root, part)?),
-                tests: tests(part, &hints, &scenarios, &last),
+                tests: tests(part, &hints, &scenarios, &last_results),
             };
             progress.tests.retain(|test| !syllabus.dropped.contains(&test.name));
             scenario::sort_in_book_order(root, &mut progress.tests, |test| &test.name);
@@ -236,7 +240,7 @@ impl Course {
 
     /// Returns the part that the student is working on: a started part with work remaining. Failing
     /// that, returns the next unfinished part after the last started one, because labs 1 and 2 can
-    /// be done in either order, and then any other unfinished part.
+    /// be done in either order, then any other unfinished part, and finally one that needs a run.
     pub fn current(&self) -> Option<&PartProgress> {
         let parts = self.own_parts();
         let first_unstarted =
@@ -260,7 +264,7 @@ impl Course {
     pub fn implemented(&self) -> impl Iterator<Item = &str> {
         self.parts
             .iter()
-            .filter(|part| !part.is_provided && part.is_started() && part.stubs().next().is_none())
+            .filter(|part| !part.is_provided && part.is_started() && !part.has_stubs())
             .map(|part| part.lab.as_str())
     }
 
@@ -306,9 +310,13 @@ fn last_modified_ms(folder: &Path) -> u64 {
         .unwrap_or(0)
 }
 
-/// Returns the path and the text of each file of a part.
-fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, CliError> {
-    let mut texts = Vec::new();
+struct SourceFile {
+    path: String,
+    text: String,
+}
+
+fn read_part_files(root: &Path, part: &Part) -> Result<Vec<SourceFile>, CliError> {
+    let mut files = Vec::new();
     for file in &part.files {
         let bytes = std::fs::read(root.join(file)).map_err(|error| {
             CliError::failed(format!(
@@ -317,29 +325,30 @@ fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, Cl
                 part.lab
             ))
         })?;
-        texts.push((file.clone(), String::from_utf8_lossy(&bytes).into_owned()));
+        let text = String::from_utf8_lossy(&bytes).into_owned();
+        files.push(SourceFile { path: file.clone(), text });
     }
-    Ok(texts)
+    Ok(files)
 }
 
 /// Returns the functions of a part: first those with hints, in the order of the hints, then those
 /// that only have a marker.
-fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<Function> {
+fn functions(part: &Part, hints: &PartHints, files: &[SourceFile]) -> Vec<Function> {
     let mut names: Vec<String> = hints.functions.iter().map(|hints| hints.name.clone()).collect();
-    for name in texts.iter().flat_map(|(_, text)| stubs::marked_functions(text, &part.lab)) {
+    for name in files.iter().flat_map(|file| stubs::marked_functions(&file.text, &part.lab)) {
         if !names.contains(&name) {
             names.push(name);
         }
     }
-    names.into_iter().map(|name| find_function(name, &part.lab, texts)).collect()
+    names.into_iter().map(|name| find_function(name, &part.lab, files)).collect()
 }
 
-fn find_function(name: String, lab: &str, texts: &[(String, String)]) -> Function {
+fn find_function(name: String, lab: &str, files: &[SourceFile]) -> Function {
     let locations: Vec<Location> =
-        texts.iter().filter_map(|(file, text)| stubs::locate(file, text, lab, &name)).collect();
+        files.iter().filter_map(|file| stubs::locate(&file.path, &file.text, lab, &name)).collect();
     let with_task = locations.iter().find(|location| location.task.is_some());
     let location = with_task.or(locations.first()).cloned();
-    let is_implemented = !texts.iter().any(|(_, text)| stubs::is_stub(text, lab, &name));
+    let is_implemented = !files.iter().any(|file| stubs::is_stub(&file.text, lab, &name));
     Function { name, location, is_implemented }
 }
 
@@ -348,7 +357,7 @@ fn tests(
     part: &Part,
     hints: &PartHints,
     scenarios: &BTreeMap<String, BuiltScenario>,
-    last: &BTreeMap<String, ExplainedResult>,
+    last_results: &BTreeMap<String, ExplainedResult>,
 ) -> Vec<Test> {
     let all_listed = scenarios.values().map(|scenario| &scenario.listed);
     let in_part = all_listed.filter(|listed| listed.part == part.lab && !is_secret(listed));
@@ -362,15 +371,14 @@ fn tests(
         let scenario = scenarios.get(name);
         let listed = scenario.map(|scenario| &scenario.listed);
         let modified_ms = scenario.map_or(0, |scenario| scenario.modified_ms);
-        let last = last.get(name);
+        let last = last_results.get(name);
         tests.push(Test {
             name: name.clone(),
             description: listed.map(|listed| listed.sentence.clone()),
             points: listed.map(|listed| listed.points),
-            result: match last.map(|last| last.result.failed) {
+            result: match last {
+                Some(last) => last.result.failed.map_or(Outcome::Passed, Outcome::Failed),
                 None => Outcome::Unknown,
-                Some(None) => Outcome::Passed,
-                Some(Some(seed)) => Outcome::Failed(seed),
             },
             cause: last.and_then(|last| Some((last.cause.clone()?, last.key.clone()))),
             is_stale: last.is_some_and(|last| modified_ms > last.result.built_ms),

@@ -69,13 +69,13 @@ fn table(course: &Course) -> String {
 
     // Score the parts that have been built. The others have no results.
     let mut results: Vec<_> = parts.iter().map(|part| part.results()).collect();
-    for results in results.iter_mut().flatten() {
-        course.syllabus.apply(results);
+    for part_results in results.iter_mut().flatten() {
+        course.syllabus.apply(part_results);
     }
     let mut built_parts = Vec::new();
-    for (part, results) in parts.iter().zip(&results) {
-        if let Some(results) = results {
-            built_parts.push((part.lab.as_str(), results.as_slice()));
+    for (part, part_results) in parts.iter().zip(&results) {
+        if let Some(part_results) = part_results {
+            built_parts.push((part.lab.as_str(), part_results.as_slice()));
         }
     }
     let scored = course.syllabus.score(built_parts.into_iter());

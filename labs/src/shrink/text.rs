@@ -16,13 +16,7 @@ pub fn render(shrunk: &ShrunkLine, path: &str) -> String {
     for note in notes(shrunk) {
         row(&mut out, "note", &note);
     }
-    // Commands are not wrapped, so that they can be copied.
-    out.push_str(&format!(
-        "  {:<12}cargo labs replay {}{}\n",
-        "replay",
-        shell_word(path),
-        core_option()
-    ));
+    replay_row(&mut out, "replay", &shell_word(path));
     out
 }
 
@@ -30,19 +24,8 @@ pub fn render(shrunk: &ShrunkLine, path: &str) -> String {
 pub(super) fn comment(shrunk: &ShrunkLine, path: &str) -> String {
     let mut out = format!("A shrunk failing run of {}, seed {}.\n\n", shrunk.scenario, shrunk.seed);
     summarize(&mut out, shrunk, usize::MAX);
-    out.push_str(&format!(
-        "  {:<12}cargo labs replay {}{}\n",
-        "replay",
-        shell_word(path),
-        core_option()
-    ));
-    out.push_str(&format!(
-        "  {:<12}cargo labs replay {} {}{}\n",
-        "whole",
-        shrunk.scenario,
-        shrunk.seed,
-        core_option()
-    ));
+    replay_row(&mut out, "replay", &shell_word(path));
+    replay_row(&mut out, "whole", &format!("{} {}", shrunk.scenario, shrunk.seed));
     out
 }
 
@@ -65,6 +48,7 @@ pub fn changes(shrunk: &ShrunkLine) -> String {
             parts.push(format!("{label} {before} → {after}"));
         }
     }
+    // Use non-breaking spaces around the arrows, so that wrapping does not split a pair.
     parts.join(", ").replace(" → ", "\u{a0}→\u{a0}")
 }
 
@@ -103,8 +87,17 @@ fn summarize(out: &mut String, shrunk: &ShrunkLine, max_faults: usize) {
 }
 
 fn notes(shrunk: &ShrunkLine) -> Vec<String> {
-    let budget_note = shrunk
-        .exhausted
-        .then(|| "A smaller run may exist. Use --runs to search longer.".to_owned());
-    shrunk.note.iter().cloned().chain(budget_note).collect()
+    let mut notes = Vec::new();
+    if let Some(note) = &shrunk.note {
+        notes.push(note.clone());
+    }
+    if shrunk.exhausted {
+        notes.push("A smaller run may exist. Use --runs to search longer.".to_owned());
+    }
+    notes
+}
+
+/// Adds a row with a `cargo labs replay` command. It is not wrapped, so that it can be copied.
+fn replay_row(out: &mut String, label: &str, arguments: &str) {
+    out.push_str(&format!("  {label:<12}cargo labs replay {arguments}{}\n", core_option()));
 }

@@ -9,8 +9,8 @@
 //! page (page/*.js) ─▶ http (loopback only) ─▶ session ─▶ test program: `play` with moments
 //! ```
 //!
-//! This module knows nothing about Raft. The test program describes each moment, and the page
-//! displays it.
+//! This module knows nothing about Raft. The test program describes each *moment*, which is
+//! the state of the servers and messages after a step, and the page displays it.
 
 mod http;
 mod session;
@@ -53,11 +53,20 @@ const SCRIPTS: [&str; 8] = [
 
 /// How long a long-poll request waits for a new build before it returns.
 const BUILD_POLL_TIMEOUT: Duration = Duration::from_secs(20);
+/// The interval between checks for saved files.
+const EDIT_POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+// The names of the cluster configurations that a session can start with by default.
+const ELECTIONS: &str = "elections (lab 2A)";
+const LOGS: &str = "logs (lab 2B)";
+const DISKS: &str = "logs and disks (lab 2C, 2D)";
+const MEMBERSHIP: &str = "membership changes (lab 4)";
+const NO_JOINT: &str = "4B: no joint configuration";
 
 /// The build that is currently in use.
 struct CurrentBuild {
     program: Binary,
-    /// The number of builds.
+    /// The number of builds since the command started. The page polls for it to change.
     number: u64,
     /// The compiler errors from the last build, if it failed.
     error: Option<String>,
@@ -96,7 +105,9 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     let configurations = configurations(arguments.servers);
     let script = match &arguments.what {
         None => {
-            let head = configurations[default_configuration(&workspace)].head.clone();
+            let name = default_configuration(&workspace);
+            let default = configurations.iter().find(|configuration| configuration.name == name);
+            let head = default.expect("every default is a configuration").head.clone();
             Script { head, steps: Vec::new() }
         }
         Some(name) => load_script(&program, name, arguments.seed, &workspace.root)?,
@@ -187,15 +198,15 @@ fn configurations(servers: u8) -> Vec<Configuration> {
     let names = server_names(servers);
     let base = format!("servers {names}\nreal {names}\ninvariants");
     let heads = [
-        ("elections (lab 2A)", base.clone()),
-        ("logs (lab 2B)", format!("{base}\nreplicate")),
-        ("logs and disks (lab 2C, 2D)", format!("{base}\nreplicate\ndurable")),
+        (ELECTIONS, base.clone()),
+        (LOGS, format!("{base}\nreplicate")),
+        (DISKS, format!("{base}\nreplicate\ndurable")),
         (
-            "membership changes (lab 4)",
+            MEMBERSHIP,
             "servers s1 s2 s3 s4 s5\nreal s1 s2 s3 s4 s5\nvoters s1 s2 s3\ninvariants\nreplicate"
                 .to_owned(),
         ),
-        ("4B: no joint configuration", attack_head(5, 5, "unsafe-no-joint")),
+        (NO_JOINT, attack_head(5, 5, "unsafe-no-joint")),
         ("4B: no committed no-op first", attack_head(7, 6, "unsafe-no-noop-barrier")),
         ("4B: new members vote immediately", attack_head(7, 5, "unsafe-early-vote")),
     ];
@@ -214,18 +225,17 @@ fn server_names(count: u8) -> String {
     (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the index of the configuration for the student's current part. Later configurations
-/// would call functions that are not implemented yet.
-fn default_configuration(workspace: &Workspace) -> usize {
+/// Returns the name of the configuration for the student's current part. Later configurations would
+/// call functions that are not implemented yet.
+fn default_configuration(workspace: &Workspace) -> &'static str {
     let course = Course::load(workspace).ok();
-    let lab =
-        course.as_ref().and_then(|course| course.current()).map_or("", |part| part.lab.as_str());
-    match lab {
-        "lab1" | "lab2a" => 0,
-        "lab2b" => 1,
-        "lab4a" => 3,
-        "lab4b" => 4,
-        _ => 2,
+    let part = course.as_ref().and_then(Course::current);
+    match part.map(|part| part.lab.as_str()) {
+        Some("lab1" | "lab2a") => ELECTIONS,
+        Some("lab2b") => LOGS,
+        Some("lab4a") => MEMBERSHIP,
+        Some("lab4b") => NO_JOINT,
+        _ => DISKS,
     }
 }
 
@@ -293,10 +303,10 @@ pub fn convert_run(
 /// Returns the script of a Raft test that does not depend on the seed. Unseeded tests without a
 /// script are explorations, which consist of thousands of runs.
 pub fn script_path(test: &str, root: &Path) -> Option<PathBuf> {
-    // The files are named after the tests.
+    // A file is named after its test, without the part and the number at the start.
     let name = test.splitn(3, '_').last().unwrap_or_default();
     let file = root.join("raft/tests/labs/scripts").join(name).with_extension("script");
-    file.is_file().then_some(file)
+    if file.is_file() { Some(file) } else { None }
 }
 
 /// Reads a script from a file or from a demo.
@@ -348,8 +358,8 @@ struct SaveRequest {
 impl Shared {
     /// Returns the current test program, and the number of its build.
     fn program(&self) -> (Binary, u64) {
-        let code = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
-        (code.program.clone(), code.number)
+        let current = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
+        (current.program.clone(), current.number)
     }
 
     fn handle(&self, request: &Request, initial_script: &Script) -> Response {
@@ -408,22 +418,26 @@ impl Shared {
         let listed = program.list().unwrap_or_default();
         let tests: Vec<String> = listed.into_iter().take(1).map(|scenario| scenario.name).collect();
         loop {
-            std::thread::sleep(Duration::from_millis(300));
+            std::thread::sleep(EDIT_POLL_INTERVAL);
             if !sources.have_changed() {
                 continue;
             }
             sources.settle();
             let build_result = build::build(&self.workspace, &tests, |_| {});
-            let mut code = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
-            code.error = match build_result {
+
+            // Publish the result. After a failed build, the previous program stays in use.
+            let mut current = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
+            current.error = match build_result {
                 Ok(build::Build::Succeeded(mut programs)) => {
-                    code.program = programs.pop().unwrap_or_else(|| code.program.clone());
+                    if let Some(program) = programs.pop() {
+                        current.program = program;
+                    }
                     None
                 }
                 Ok(build::Build::Failed(errors)) => Some(errors),
                 Err(error) => Some(error.to_string()),
             };
-            code.number += 1;
+            current.number += 1;
             self.build_finished.notify_all();
         }
     }

@@ -35,7 +35,10 @@ const SETUP_KEYWORDS: [&str; 13] = [
 /// The maximum number of printed lines to show for the last step.
 const MAX_PRINTED_LINES: usize = 30;
 
-/// The start of a line that describes a moment.
+/// The maximum length of a saved script's name.
+const MAX_NAME_BYTES: usize = 60;
+
+/// The start of a line that describes a *moment*: the servers and messages after one step.
 const MOMENT_PREFIX: &str = "{\"type\":\"moment\",";
 
 /// A script, split into its configuration and its steps.
@@ -189,8 +192,8 @@ impl Session {
         let mut moments = Vec::new();
         let mut result = None;
         let status = program.lines(&mut command, |line| {
-            // These lines are not parsed, because there can be thousands and only the page reads
-            // them.
+            // Cut the state out of a moment's line instead of parsing it, because there can be
+            // thousands and only the page reads them.
             if let Some(rest) = line.strip_prefix(MOMENT_PREFIX)
                 && let Some((_, state)) = rest.split_once("\"state\":")
             {
@@ -209,13 +212,15 @@ impl Session {
             result.unwrap_or_else(|| Err(program.no_answer_error("play these steps", status)))?;
 
         last.clone_from(script);
-        let ending = (run.verdict != RunVerdict::Pass).then(|| run_ending(&run, &trace));
+        let ending =
+            if run.verdict == RunVerdict::Pass { None } else { Some(run_ending(&run, &trace)) };
         Ok(PlayResult { moments, ending })
     }
 
     /// Returns the last run as a `tracecheck view` page.
     pub(super) fn trace(&self) -> Result<String, CliError> {
-        let _last = self.last_script.lock().unwrap_or_else(PoisonError::into_inner);
+        // Hold the lock, so that no other run replaces the trace in the meantime.
+        let _guard = self.last_script.lock().unwrap_or_else(PoisonError::into_inner);
         let trace = self.folder.path().join("trace.jsonl");
         let page = self.folder.path().join("trace.html");
         let program = raftlab_cargo::program("tracecheck").map_err(CliError::failed)?;
@@ -246,7 +251,9 @@ fn strip_location(message: &str, file: &Path) -> String {
 fn run_ending(run: &RunLine, trace: &Path) -> RunEnding {
     let text = fs::read_to_string(trace).unwrap_or_default();
     let verdicts = tracecheck::judge_text(&text).ok().map(|(_, verdicts)| verdicts);
-    // An unsafe mode may break other rules first, which this run does not check.
+
+    // Find the violation of the rule that the run reports. An unsafe mode may break other rules
+    // first, which the run does not check.
     let rule_id = run.cause.as_ref().and_then(|cause| cause.rule.as_deref());
     let mut failed = verdicts.iter().flat_map(|verdicts| verdicts.failed());
     let violation = failed.find(|violation| rule_id.is_none_or(|rule| violation.rule.id == rule));
@@ -324,7 +331,7 @@ pub(super) fn save(
     let is_allowed = |character: char| {
         character.is_ascii_lowercase() || character.is_ascii_digit() || "-_".contains(character)
     };
-    if name.is_empty() || name.len() > 60 || !name.chars().all(is_allowed) {
+    if name.is_empty() || name.len() > MAX_NAME_BYTES || !name.chars().all(is_allowed) {
         return Err(CliError::usage(format!(
             "invalid name `{name}`; use lowercase letters, digits, - and _"
         )));

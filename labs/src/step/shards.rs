@@ -45,7 +45,11 @@ pub(crate) fn build(workspace: &Workspace) -> Result<Binary, CliError> {
 }
 
 /// Plays the steps, prints what the last one did, and returns the verdict.
-fn show(program: &Binary, steps: &[String], script: &Path) -> Result<RunVerdict, CliError> {
+fn play_and_print(
+    program: &Binary,
+    steps: &[String],
+    script: &Path,
+) -> Result<RunVerdict, CliError> {
     let text: String = std::iter::once(HEADER)
         .chain(steps.iter().map(String::as_str))
         .map(|line| format!("{line}\n"))
@@ -110,7 +114,7 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
          or `quit`."
     );
     println!("The steps are saved in {}.", script.display());
-    show(&program, &steps, &script)?;
+    play_and_print(&program, &steps, &script)?;
 
     let mut input = std::io::stdin().lock().lines();
     loop {
@@ -136,7 +140,7 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
             },
             step => steps.push(step.to_owned()),
         }
-        match show(&program, &steps, &script) {
+        match play_and_print(&program, &steps, &script) {
             Ok(RunVerdict::Pass) => {}
             Ok(_) => {
                 println!(

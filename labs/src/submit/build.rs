@@ -16,7 +16,8 @@ use raftlab_cargo::Failure;
 use std::collections::BTreeMap;
 use std::process::{Command, Output, Stdio};
 
-/// A copy is inside the starter, so it inherits this file, whose paths are relative to the starter.
+/// This file is left out of a copy, because its paths are relative to the starter. The copy is
+/// inside the starter, so Cargo still reads the original.
 const CARGO_CONFIG: &str = ".cargo/config.toml";
 
 /// The test programs, and the graded files that they do not contain.
@@ -87,7 +88,13 @@ fn compile(
         let mut command = prepare(workspace, tree, sources.clone(), parts)?;
         let output = command.output().map_err(cargo::spawn_error)?;
         let messages = String::from_utf8_lossy(&output.stdout);
-        if retries == lints::MAX_RETRIES || !lints::relax(&messages, &mut sources) {
+        if retries == lints::MAX_RETRIES {
+            return Ok((command, output));
+        }
+
+        // If lints have failed the build, turn them off in the sources and build again.
+        let has_relaxed = lints::relax(&messages, &mut sources);
+        if !has_relaxed {
             return Ok((command, output));
         }
         retries += 1;
@@ -131,7 +138,7 @@ fn compiles_like(current: &[u8], wanted: &[u8]) -> bool {
     if current == wanted {
         return true;
     }
-    let (text, _) = source_text::decode(current);
+    let text = source_text::to_text(current);
     str::from_utf8(current).is_ok() && text.as_bytes() == wanted
 }
 

@@ -18,13 +18,15 @@ pub(super) fn warnings(tree: &StarterTree) -> Vec<String> {
 fn check(tree: &StarterTree) -> anyhow::Result<Vec<String>> {
     let git = Git::at(&tree.root);
     anyhow::ensure!(git.has_commit()?, "there is no git commit here");
+
+    // Limit the queries below to the graded files.
     let graded = tree.list.all().flat_map(|part| &part.files).map(String::as_str);
-    let graded: Vec<&str> = ["--"].into_iter().chain(graded).collect();
-    let paths = |arguments: &[&str]| git.paths(&[arguments, &graded].concat());
+    let pathspec: Vec<&str> = ["--"].into_iter().chain(graded).collect();
+    let query = |arguments: &[&str]| git.paths(&[arguments, &pathspec].concat());
     let mut warnings = Vec::new();
 
-    let mut uncommitted = paths(&["diff", "--name-only", "--relative", "-z", "HEAD"])?;
-    uncommitted.extend(paths(&["ls-files", "--others", "-z"])?);
+    let mut uncommitted = query(&["diff", "--name-only", "--relative", "-z", "HEAD"])?;
+    uncommitted.extend(query(&["ls-files", "--others", "-z"])?);
     if !uncommitted.is_empty() {
         warnings.push(format!(
             "Not committed: {}. The archive has these changes, but your repository does not. Run \
@@ -33,7 +35,7 @@ fn check(tree: &StarterTree) -> anyhow::Result<Vec<String>> {
         ));
     }
 
-    let unpushed = paths(&["log", "-z", "--format=%h", "HEAD", "--not", "--remotes"])?;
+    let unpushed = query(&["log", "-z", "--format=%h", "HEAD", "--not", "--remotes"])?;
     if git.run(&["remote"])?.is_empty() {
         warnings.push(
             "Not pushed: this repository has no remote. If your course collects repositories, add \

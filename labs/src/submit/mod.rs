@@ -4,6 +4,9 @@
 //! It chooses files ([`crate::graded`]) and counts points ([`crate::points`]) with the grader's
 //! code. Unlike the grader, it uses no sandbox, and runs all servers in one process. It uploads
 //! nothing and changes no source file.
+//!
+//! Each test runs with the course's *usual* seeds, which start at 0, and with random *fresh* ones,
+//! because final grades may use secret seeds.
 
 mod archive;
 mod build;
@@ -23,6 +26,7 @@ use anyhow::Context;
 use labrpc::atomic;
 use starter_tree::StarterTree;
 use std::hash::{BuildHasher, RandomState};
+use std::ops::Range;
 use std::process::ExitCode;
 
 /// The archive's default name. It is in the build directory, which git and the grader ignore, so an
@@ -47,8 +51,7 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
     result.with_context(|| format!("cannot write {}", path.display())).map_err(CliError::usage)?;
 
     // Build and run the tests. An error is returned only after the messages below.
-    let first_fresh = syllabus.seed_count() + RandomState::new().hash_one(()) % FRESH_SEED_CHOICES;
-    let fresh = first_fresh..first_fresh.saturating_add(arguments.fresh_seeds);
+    let fresh = choose_fresh_seeds(&syllabus, arguments.fresh_seeds);
     let results_dir = workspace.results_directory();
     let outcome = build::build(&workspace, &tree, &parts)
         .and_then(|built| runs::run(&built, &tree.list, &syllabus, &parts, fresh, &results_dir));
@@ -73,6 +76,14 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
     let results = outcome?;
     print!("{}", summary(&workspace.root, results.counted_failures()));
     Ok(if results.has_full_points() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Returns `count` consecutive seeds, at a random distance after the usual ones.
+fn choose_fresh_seeds(syllabus: &Syllabus, count: u64) -> Range<u64> {
+    // A new hasher has random keys, which makes any hash a random number.
+    let random = RandomState::new().hash_one(());
+    let first = syllabus.seed_count() + random % FRESH_SEED_CHOICES;
+    first..first.saturating_add(count)
 }
 
 /// Returns the parts to test. By default, these are the grader's, and the optional ones that the

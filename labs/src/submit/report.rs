@@ -1,4 +1,5 @@
-//! The points that `cargo labs submit` prints, with their reasons.
+//! The points that `cargo labs submit` prints, with their reasons. Each part is scored twice: with
+//! the course's *usual* seeds, and with random *fresh* seeds in addition.
 
 use super::runs::Results;
 use crate::layout::paragraph;

@@ -1,4 +1,5 @@
-//! Runs each test with the usual seeds and, if it passes, with fresh ones.
+//! Runs each test with the *usual* seeds, which are the course's, and, if it passes, with *fresh*
+//! ones, which are chosen at random.
 
 use super::build::Built;
 use crate::error::CliError;

@@ -50,17 +50,17 @@ impl StarterTree {
         // Use the original list, so that a student cannot get a file graded by adding it.
         let original_list = find_original(root, &record, &current, student_files::PATH);
         let list = match original_list {
-            Ok(Some(bytes)) => StudentFiles::parse(&source_text::decode(&bytes).0)?,
+            Ok(Some(bytes)) => StudentFiles::parse(&source_text::to_text(&bytes))?,
             // The archive must be written without git too. `with_original_kit` reports its error.
             Ok(None) | Err(_) => StudentFiles::load(root)?,
         };
 
         // Decode the student's files, and leave out those that are missing or empty.
-        let own: BTreeSet<&String> = list.all().flat_map(|part| &part.files).collect();
+        let student_paths: BTreeSet<&String> = list.all().flat_map(|part| &part.files).collect();
         let mut graded = Files::new();
-        for &path in &own {
+        for &path in &student_paths {
             let Some(bytes) = current.get(path) else { continue };
-            let (text, _) = source_text::decode(bytes);
+            let text = source_text::to_text(bytes);
             if !text.trim().is_empty() {
                 graded.insert(path.clone(), text.into_bytes());
             }
@@ -70,11 +70,11 @@ impl StarterTree {
         let mut edited = Vec::new();
         for (path, hash) in &record.files {
             let is_source = path == student_files::PATH || graded::is_kit_source(path);
-            if is_source && !own.contains(path) && !has_hash(current.get(path), hash) {
+            if is_source && !student_paths.contains(path) && !has_hash(current.get(path), hash) {
                 edited.push(path.clone());
             }
         }
-        let added = added_sources(root, &own, &record);
+        let added = added_sources(root, &student_paths, &record);
         Ok(StarterTree { root: root.to_owned(), list, graded, edited, added, current, record })
     }
 
@@ -133,7 +133,7 @@ impl StarterTree {
 fn has_hash(bytes: Option<&Vec<u8>>, hash: &str) -> bool {
     bytes.is_some_and(|bytes| {
         kit_record::hash(bytes) == hash
-            || kit_record::hash(source_text::decode(bytes).0.as_bytes()) == hash
+            || kit_record::hash(source_text::to_text(bytes).as_bytes()) == hash
     })
 }
 
@@ -163,14 +163,14 @@ pub(crate) fn find_in_history(
 
     let git = Git::at(root);
     let commits = git.run(&["log", "--all", "--full-history", "--format=%H", "--", path])?;
-    // Oldest first, because the original usually is.
+    // Start with the oldest commit, which usually has the original.
     for commit in commits.lines().rev() {
         // The commit may have deleted the file.
         if git.run(&["ls-tree", commit, "--", path])?.is_empty() {
             continue;
         }
         let text = git.run(&["cat-file", "blob", &format!("{commit}:./{path}")])?;
-        // `Git::run` removes the final line breaks.
+        // Try each likely number of final line breaks, because `Git::run` has removed them.
         let versions = ["\n", "", "\n\n"].map(|end| format!("{text}{end}").into_bytes());
         if let Some(original) = versions.into_iter().find(&is_wanted) {
             return Ok(Some(original));
@@ -182,8 +182,8 @@ pub(crate) fn find_in_history(
 /// Returns the Rust files that could be compiled into the crates of these graded files, but that
 /// the starter did not contain.
 fn added_sources(root: &Path, graded: &BTreeSet<&String>, record: &KitRecord) -> Vec<String> {
-    let crates: BTreeSet<&str> =
-        graded.iter().filter_map(|path| Some(path.split_once("/src/")?.0)).collect();
+    let split_paths = graded.iter().filter_map(|path| path.split_once("/src/"));
+    let crates: BTreeSet<&str> = split_paths.map(|(folder, _)| folder).collect();
     let mut added = Vec::new();
     for folder in crates {
         let sources = files::paths_below(&root.join(folder).join("src")).unwrap_or_default();

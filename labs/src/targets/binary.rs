@@ -110,7 +110,7 @@ pub fn describe_crash(
 
 /// Splits a line of output into text printed by student code and the program's own message, since
 /// both can end up on the same line.
-fn split(line: &str) -> (&str, Option<Line>) {
+fn split_output(line: &str) -> (&str, Option<Line>) {
     let (printed, json) = line.split_at(line.rfind("{\"type\":\"").unwrap_or(line.len()));
     match serde_json::from_str(json) {
         Ok(message) => (printed, Some(message)),
@@ -288,7 +288,8 @@ impl Binary {
     }
 
     /// Executes the requested runs until `on_result` returns false. `on_result` receives each
-    /// result as it arrives, and `None` whenever `poll_interval` elapses without a result.
+    /// result as it arrives, and `None` whenever `poll_interval` elapses without a result. With a
+    /// `poll_interval`, the program's other output is hidden.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
@@ -326,14 +327,15 @@ impl Binary {
                 }
             };
 
-            let (printed, message) = split(&line);
+            let (printed, message) = split_output(&line);
             if !printed.is_empty() && poll_interval.is_none() {
                 eprintln!("{printed}");
             }
             match message {
                 Some(Line::Run(line)) => {
                     last_run = Some(format!("{} with seed {}", line.scenario, line.seed));
-                    if !on_result(Some(line)) {
+                    let should_continue = on_result(Some(line));
+                    if !should_continue {
                         return Ok(stop(child));
                     }
                 }
@@ -409,7 +411,7 @@ impl Binary {
         mut on_message: impl FnMut(Line),
     ) -> Result<ExitStatus, CliError> {
         self.lines(&mut command, |line| {
-            if let (_, Some(message)) = split(line) {
+            if let (_, Some(message)) = split_output(line) {
                 on_message(message);
             }
         })

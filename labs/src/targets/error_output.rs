@@ -5,9 +5,11 @@ use std::process::Child;
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
-/// Code under test can print any amount, and the reason for an exit comes last.
+/// How much of the end is kept. Code under test can print any amount, and the reason for an exit
+/// comes last.
 const MAX_BYTES: usize = 2000;
-/// A process that the child has left behind may keep the pipe open.
+/// How long to wait for the pipe to close. A process that the child has left behind may keep it
+/// open.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A child's standard error. It is read in the background, so that the child never blocks on it.

@@ -49,6 +49,8 @@ impl Binary {
         let program = program.map_err(|error| self.spawn_error(&error))?;
         let mut cores = Cores { program, _folder: folder };
         let error_output = ErrorOutput::capture(&mut cores.program);
+
+        // Wait until the instance listens on its socket, or has exited.
         while !socket.exists() {
             if let Some(status) = cores.program.try_wait().context("cannot wait for a process")? {
                 let failure = self.failure("cores", status, error_output.take());

@@ -35,8 +35,8 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     })?;
 
     let (_clone, directory) = fetch_starter(&arguments.starter)?;
-    let new = files::read_published(&directory)?;
-    let new = Starter::from_files(new)
+    let new_files = files::read_published(&directory)?;
+    let new = Starter::from_files(new_files)
         .map_err(|error| CliError::usage(format!("{} {error:#}", arguments.starter)))?;
     let current = read_tree(&root, &record, &new.files).map_err(|error| {
         CliError::usage(format!(

@@ -1,6 +1,7 @@
 //! The messages that an upgrade prints.
 
 use super::plan::Plan;
+use crate::layout::WIDTH;
 use crate::student_files::StudentFiles;
 use textwrap::{Options, fill};
 
@@ -63,7 +64,7 @@ fn notes(plan: &Plan) -> Vec<String> {
         blocks.push(paragraph(message) + &paths);
     }
     for (path, messages) in &plan.missing_items {
-        let options = Options::new(80).initial_indent("  - ").subsequent_indent("    ");
+        let options = Options::new(WIDTH).initial_indent("  - ").subsequent_indent("    ");
         let messages = messages.iter().map(|message| format!("{}\n", fill(message, &options)));
         let intro = paragraph(&format!("The new kit requires changes to your {path}:"));
         blocks.push(intro + &messages.collect::<String>());
@@ -79,13 +80,13 @@ fn notes(plan: &Plan) -> Vec<String> {
 }
 
 fn paragraph(text: &str) -> String {
-    format!("{}\n", fill(text.trim_end(), 80))
+    format!("{}\n", fill(text.trim_end(), WIDTH))
 }
 
 /// Joins the first few paths, followed by a count of the rest.
 pub(super) fn list(paths: &[&str]) -> String {
-    match paths.len().checked_sub(MAX_LISTED) {
-        Some(others @ 1..) => format!("{}, and {others} more", paths[..MAX_LISTED].join(", ")),
-        _ => paths.join(", "),
+    if paths.len() <= MAX_LISTED {
+        return paths.join(", ");
     }
+    format!("{}, and {} more", paths[..MAX_LISTED].join(", "), paths.len() - MAX_LISTED)
 }

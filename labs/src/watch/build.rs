@@ -2,6 +2,7 @@
 
 use crate::cargo;
 use crate::error::CliError;
+use crate::graded::compile::CompileError;
 use crate::targets::{Binary, Workspace, select_packages};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
@@ -56,31 +57,32 @@ pub(crate) fn build(
 /// Extracts the errors from cargo's JSON messages: the first in full, the others as a location and
 /// one line.
 pub fn errors(messages: &str) -> String {
-    // The compiler reports an error in a library twice: once for the library and once for its
-    // tests.
-    let mut errors: Vec<(String, String)> = Vec::new();
-    // An error without a location is just a summary of the others.
+    let mut errors: Vec<CompileError> = Vec::new();
     for diagnostic in cargo::diagnostics(messages) {
+        // Skip an error without a location, which is just a summary of the others.
         if diagnostic.level != "error" || diagnostic.spans.is_empty() {
             continue;
         }
         let location = diagnostic
             .primary_span()
             .map(|span| format!("{}:{}: ", span.file_name, span.line_start));
-        let one_line = location.unwrap_or_default() + &diagnostic.message;
-        let error = (one_line, diagnostic.rendered.trim_end().to_owned());
+        let error = CompileError {
+            summary: location.unwrap_or_default() + &diagnostic.message,
+            full: diagnostic.rendered.trim_end().to_owned(),
+        };
+        // Skip duplicates. The compiler reports an error in a library again for its tests.
         if !errors.contains(&error) {
             errors.push(error);
         }
     }
 
-    let Some(((_, first), others)) = errors.split_first() else { return String::new() };
-    let mut out = first.clone();
+    let Some((first, others)) = errors.split_first() else { return String::new() };
+    let mut out = first.full.clone();
     if !others.is_empty() {
         out.push('\n');
     }
-    for (short_message, _) in others.iter().take(MAX_SHORT_ERRORS) {
-        out.push_str(&format!("\n{short_message}"));
+    for error in others.iter().take(MAX_SHORT_ERRORS) {
+        out.push_str(&format!("\n{}", error.summary));
     }
     if others.len() > MAX_SHORT_ERRORS {
         out.push_str(&format!("\nand {} more errors", others.len() - MAX_SHORT_ERRORS));

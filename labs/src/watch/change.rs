@@ -41,7 +41,7 @@ impl Changes {
                 (Passed, Passed) => continue,
                 (_, Passed) => &mut changes.passing,
                 (Passed, _) => &mut changes.failing,
-                (Failed(Some(old_cause)), Failed(Some(now))) if old_cause != now => {
+                (Failed(Some(old_cause)), Failed(Some(new_cause))) if old_cause != new_cause => {
                     &mut changes.other_cause
                 }
                 (NotWritten, Failed(_)) if before.contains_key(name) => &mut changes.progressed,

@@ -27,7 +27,7 @@ use scenario::line::{CauseKind, RunLine, RunVerdict};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// How long a test may run before it is named.
+/// How long a test may run before a notice says that the command is waiting for it.
 const SLOW_TEST: Duration = Duration::from_secs(3);
 
 struct Watch {
@@ -37,8 +37,15 @@ struct Watch {
     sources: Sources,
     /// The previous results.
     results: TestResults,
-    /// The test whose report was printed last, and the cause of its failure.
-    last_report: Option<(String, Option<String>)>,
+    /// The failure whose report was printed last.
+    last_report: Option<ReportedFailure>,
+}
+
+#[derive(PartialEq, Eq)]
+struct ReportedFailure {
+    test: String,
+    /// See [`RunLine::key`].
+    key: Option<String>,
 }
 
 /// Runs the command.
@@ -137,6 +144,7 @@ impl Watch {
         eprintln!("Running {} {}.", rows.len(), if rows.len() == 1 { "test" } else { "tests" });
 
         let mut awaited = Awaited { row: 0, since: Some(Instant::now()) };
+        // Collect the results, and stop the program as soon as a file is saved.
         let binary = &selection.suite.binary;
         let termination = binary.run_while(&request, Some(sources::POLL_INTERVAL), |line| {
             if let Some(line) = line
@@ -144,7 +152,7 @@ impl Watch {
             {
                 row.runs.push(line);
             }
-            if let Some(name) = awaited.slow_test(&rows) {
+            if let Some(name) = awaited.take_slow_test(&rows) {
                 eprintln!("  Waiting for {name}");
             }
             !self.sources.have_changed()
@@ -191,7 +199,7 @@ impl Watch {
     /// Prints the report for a failing run, or a single line if the same report was printed last
     /// time.
     fn print_failure(&mut self, run: &RunLine) {
-        let failure = (run.scenario.clone(), run.key.clone());
+        let failure = ReportedFailure { test: run.scenario.clone(), key: run.key.clone() };
         let name = &run.scenario;
         let seed = run.seed;
         if self.last_report.as_ref() == Some(&failure) {
@@ -218,7 +226,7 @@ struct Awaited {
 
 impl Awaited {
     /// Returns the test's name, once, when it has taken longer than [`SLOW_TEST`].
-    fn slow_test<'a>(&mut self, rows: &'a [Row]) -> Option<&'a str> {
+    fn take_slow_test<'a>(&mut self, rows: &'a [Row]) -> Option<&'a str> {
         let is_running = |row: &Row| {
             let seeds = if row.scenario.seeded { SEEDS } else { 1 };
             row.failures().next().is_none() && (row.runs.len() as u64) < seeds

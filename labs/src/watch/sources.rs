@@ -17,8 +17,14 @@ const EXTENSIONS: [&str; 4] = ["rs", "py", "toml", "script"];
 /// Folders that contain no sources of this workspace.
 const IGNORED_DIRS: [&str; 3] = ["target", "vendor", "node_modules"];
 
-/// The modification time and size of each file.
-type Stamps = BTreeMap<PathBuf, (Option<SystemTime>, u64)>;
+/// The metadata that shows whether a file has changed.
+#[derive(Debug, PartialEq, Eq)]
+struct Stamp {
+    modified: Option<SystemTime>,
+    size: u64,
+}
+
+type Stamps = BTreeMap<PathBuf, Stamp>;
 
 /// The sources under a folder, as of the last check.
 #[derive(Debug)]
@@ -86,7 +92,7 @@ fn stamps(root: &Path) -> Stamps {
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 folders.push(path);
             } else if is_source && let Ok(file) = std::fs::metadata(&path) {
-                stamps.insert(path, (file.modified().ok(), file.len()));
+                stamps.insert(path, Stamp { modified: file.modified().ok(), size: file.len() });
             }
         }
     }
@@ -97,7 +103,7 @@ fn stamps(root: &Path) -> Stamps {
         if let Ok(file) = std::fs::metadata(&path)
             && file.is_file()
         {
-            stamps.insert(path, (file.modified().ok(), file.len()));
+            stamps.insert(path, Stamp { modified: file.modified().ok(), size: file.len() });
         }
     }
     stamps
