@@ -51,8 +51,8 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     };
     let out_dir = choose_out_dir(arguments.out.as_deref())?;
 
-    let faulty = play(lesson, "kvserver-lesson", lesson.mode(), &out_dir)?;
-    let safe = play(lesson, "kvserver", "safe", &out_dir)?;
+    let faulty = run_on_cluster(lesson, "kvserver-lesson", lesson.mode(), &out_dir)?;
+    let safe = run_on_cluster(lesson, "kvserver", "safe", &out_dir)?;
     println!("\nTraces, logs and disks: {}", out_dir.display());
 
     // `kept` says that the acknowledged write has survived, and `broken` lists the violated rules.
@@ -80,21 +80,25 @@ fn choose_out_dir(requested: Option<&Path>) -> anyhow::Result<PathBuf> {
 }
 
 /// Runs the lesson on one cluster, and prints its steps and its outcome.
-fn play(lesson: Lesson, program: &str, cluster: &str, out_dir: &Path) -> anyhow::Result<Outcome> {
+fn run_on_cluster(
+    lesson: Lesson,
+    program: &str,
+    cluster: &str,
+    out_dir: &Path,
+) -> anyhow::Result<Outcome> {
     println!("\n== {cluster}");
     let start = Instant::now();
     let mut print_step = |step: &str| println!("{:>5.1} s  {step}.", start.elapsed().as_secs_f64());
     let program = raftlab_cargo::program(program)?;
     let outcome = run_lesson(lesson, &program, cluster, &out_dir.join(cluster), &mut print_step)?;
-    print(&outcome);
+    print_outcome(&outcome);
     Ok(outcome)
 }
 
-fn print(outcome: &Outcome) {
-    println!(
-        "\n{}",
-        if outcome.kept { "Nothing was lost." } else { "An acknowledged write was LOST." }
-    );
+fn print_outcome(outcome: &Outcome) {
+    let verdict =
+        if outcome.kept { "Nothing was lost." } else { "An acknowledged write was LOST." };
+    println!("\n{verdict}");
     for (message, proof) in &outcome.broken {
         println!("\nBROKEN  {message}");
         for line in proof.lines() {
@@ -102,6 +106,7 @@ fn print(outcome: &Outcome) {
         }
     }
     if outcome.broken.is_empty() {
-        println!("The traces satisfy all {} rules exercised by these steps.", outcome.held.0);
+        let (rule_count, _) = outcome.held;
+        println!("The traces satisfy all {rule_count} rules exercised by these steps.");
     }
 }

@@ -79,7 +79,7 @@ impl ServerThread {
         // Validate the settings before anything is written.
         settings.check()?;
 
-        let (handle, requests) = mpsc::unbounded_channel();
+        let (request_sender, requests) = mpsc::unbounded_channel();
         let (added_sockets, sockets) = AddedSockets::channel();
         let (etcd, etcd_sockets) = AddedSockets::channel();
         let (stop, stopped) = oneshot::channel();
@@ -101,7 +101,7 @@ impl ServerThread {
         // Wait until the server listens. If the channel closes instead, the thread has panicked.
         match startup_receiver.recv() {
             Ok(Ok(address)) => Ok(ServerThread {
-                handle: Handle(handle),
+                handle: Handle(request_sender),
                 metrics,
                 address,
                 added_sockets,
@@ -170,7 +170,8 @@ impl ServerThread {
     }
 
     fn join(&mut self) -> Result<(), StartError> {
-        self.thread.take().map_or(Ok(()), |thread| thread_result(thread.join()))
+        let Some(thread) = self.thread.take() else { return Ok(()) };
+        thread_result(thread.join())
     }
 }
 

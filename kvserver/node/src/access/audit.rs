@@ -155,14 +155,14 @@ pub(super) fn record_command(
     command: &Command,
     result: &StoreResult<Answer>,
 ) {
-    let (done, result) = match result {
+    let (done, result_text) = match result {
         Ok(Ok(answer)) => (Some(&answer.done), format!("ok at revision {}", answer.revision)),
         Ok(Err(error)) => (None, without_advice(error)),
         Err(error) => (None, without_advice(error)),
     };
     let actions = command_actions(command, done);
     if !actions.is_empty() {
-        write_line(client, &caller_name(client, caller), &actions.join(", "), &result);
+        write_line(client, &caller_name(client, caller), &actions.join(", "), &result_text);
     }
 }
 

@@ -7,8 +7,8 @@
 //! - bcrypt never runs on the server's thread.
 //! - Attempts for one user from one address are checked one at a time, with growing pauses after
 //!   failures. Other addresses are not affected, so nobody can lock a user out from elsewhere.
-//! - Repeating a wrong password is not a guess. It neither waits for its turn nor delays other
-//!   attempts.
+//! - Repeating a wrong password is not a guess. It neither waits for other attempts nor delays
+//!   them.
 //! - A correct password does not shorten the pauses of somebody who is guessing from the same
 //!   address.
 
@@ -38,6 +38,8 @@ const MAX_CONCURRENT_HASHES: usize = 2;
 const FAILURES_BEFORE_BACKOFF: u32 = 2;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
+/// Keeps the computation of a pause from overflowing.
+const MAX_DOUBLINGS: u32 = 16;
 /// How long an attempt waits for earlier attempts from the same source before it is refused.
 const MAX_WAIT: Duration = Duration::from_secs(3);
 /// How long attempts are remembered.
@@ -55,7 +57,7 @@ type Fingerprint = [u8; 32];
 #[derive(Clone, Copy)]
 struct Failures {
     count: u32,
-    last: Instant,
+    last_failed_at: Instant,
 }
 
 /// The attempts for one user from one address.
@@ -150,7 +152,7 @@ impl Default for Logins {
     }
 }
 
-fn hash(password: &str) -> Secret<Bytes> {
+fn bcrypt_hash(password: &str) -> Secret<Bytes> {
     let parts =
         bcrypt::hash_with_salt(password, BCRYPT_COST, random_bytes()).expect("the cost is valid");
     Secret(parts.format_for_version(bcrypt::Version::TwoA).as_str().into())
@@ -160,7 +162,7 @@ fn hash(password: &str) -> Secret<Bytes> {
 /// an unknown name takes as long as a wrong password.
 fn is_correct(password: &str, stored_hash: Option<Bytes>) -> bool {
     let Some(stored_hash) = stored_hash else {
-        std::hint::black_box(hash(password));
+        std::hint::black_box(bcrypt_hash(password));
         return false;
     };
     bcrypt::verify(password, &String::from_utf8_lossy(&stored_hash)).unwrap_or(false)
@@ -185,7 +187,7 @@ impl Logins {
             return Err(AuthError::PasswordTooLong);
         }
         // This fails only while the server is shutting down.
-        self.run_off_thread(move || hash(&password)).await.ok_or(AuthError::TooManyAttempts)
+        self.run_off_thread(move || bcrypt_hash(&password)).await.ok_or(AuthError::TooManyAttempts)
     }
 
     /// Returns the user of the first claim whose password is correct.
@@ -217,7 +219,7 @@ impl Logins {
             None => None,
         };
         let known_name = if user.is_some() { Some(name.clone()) } else { None };
-        let attempts = self.attempts(Source { address, user: known_name });
+        let attempts = self.attempts_from(Source { address, user: known_name });
         let fingerprint =
             HMAC::mac(labrpc::encode(&(&stored_hash, name, password)), self.fingerprint_key);
 
@@ -235,15 +237,18 @@ impl Logins {
 
         // Pause after recent failures. Each further one doubles the pause.
         let previous = attempts.failures.get();
-        let count = if previous.last.elapsed() < QUIET_PERIOD { previous.count } else { 0 };
+        let count =
+            if previous.last_failed_at.elapsed() < QUIET_PERIOD { previous.count } else { 0 };
         if let Some(doublings) = count.checked_sub(FAILURES_BEFORE_BACKOFF + 1) {
-            let backoff = MAX_BACKOFF.min(INITIAL_BACKOFF * (1 << doublings.min(16)));
-            sleep_until(previous.last + backoff).await;
+            let backoff = MAX_BACKOFF.min(INITIAL_BACKOFF * (1 << doublings.min(MAX_DOUBLINGS)));
+            sleep_until(previous.last_failed_at + backoff).await;
         }
 
         // Count a failure before checking the password, because the client may hang up instead of
         // waiting for the result.
-        attempts.failures.set(Failures { count: count.saturating_add(1), last: Instant::now() });
+        attempts
+            .failures
+            .set(Failures { count: count.saturating_add(1), last_failed_at: Instant::now() });
         if attempts.verified_password.get() != Some(fingerprint) {
             let password = password.clone();
             let check = self.run_off_thread(move || is_correct(&password, stored_hash));
@@ -263,7 +268,7 @@ impl Logins {
     }
 
     /// Returns the recent attempts from a source, and starts to track it if it is new.
-    fn attempts(&self, source: Source) -> Rc<Attempts> {
+    fn attempts_from(&self, source: Source) -> Rc<Attempts> {
         let mut by_source = self.attempts.borrow_mut();
         by_source.touch(&source, unix_time(), ATTEMPT_TTL);
 
@@ -271,7 +276,7 @@ impl Logins {
         let attempts = by_source.current.entry(source).or_insert_with(|| {
             Rc::new(Attempts {
                 attempt_lock: Mutex::default(),
-                failures: Cell::new(Failures { count: 0, last: now }),
+                failures: Cell::new(Failures { count: 0, last_failed_at: now }),
                 verified_password: Cell::default(),
                 wrong_passwords: RefCell::default(),
             })

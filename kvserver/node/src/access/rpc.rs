@@ -1,15 +1,18 @@
 //! Checks the permissions for each call of a client, and records the call in the audit log.
 //!
 //! A [`Session`] implements the same RPC traits as the server. Each method authorizes the client,
-//! and then passes the call on to the server, which checks nothing.
+//! and then passes the call on to the server. A write carries its caller into the log, and the
+//! state machine checks its permissions again, in log order.
 //!
-//! Status and health checks need none, because they are needed most when logins cannot be verified.
+//! Status and health checks need no permission, because they are needed most when logins cannot be
+//! verified.
 //!
 //! Large futures are boxed, because every call takes the space of the largest one, and is copied
 //! several times.
 
 use crate::access::audit;
-use crate::access::session::{LastRotation, Session, has_ranges};
+use crate::access::session::{LastRotation, Session, needs_range_permit};
+use crate::certificates::rotation::RotationTarget;
 use crate::replication::pacer::{LARGE_RESULT, STEP};
 use crate::replication::required_access;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
@@ -39,6 +42,29 @@ fn read_access(keys: &Keys) -> Requirement<'_> {
     Requirement::Keys(Access::Read, keys)
 }
 
+/// Whether a request to start or finish a rotation repeats an earlier one. `last` is the previous
+/// request about the CA in the same session, and `target` is the state of the cluster's rotation.
+fn is_repetition(
+    request: RotationRequest,
+    last: Option<&LastRotation>,
+    target: Option<&RotationTarget>,
+) -> bool {
+    let Some(target) = target else { return false };
+    if request == RotationRequest::Start {
+        // A start is repeated if this session has started the same rotation, and the rotation is
+        // still at its first step.
+        let has_started = last
+            .is_some_and(|last| last.request == request && last.certificate == target.certificate);
+        return has_started && target.step == Step::TrustsBoth;
+    }
+
+    // A finish is repeated if the rotation is past its first step. Switching certificates ends
+    // connections, so the repetition may arrive in a new session. A new `kv` command is recognized
+    // by asking for the status first.
+    let is_new_command = last.is_some_and(|last| last.request == RotationRequest::Status);
+    target.step > Step::TrustsBoth && !is_new_command
+}
+
 impl Session {
     /// Runs a request that needs the role `root`, and records it in the audit log.
     async fn as_root<T>(
@@ -65,33 +91,20 @@ impl Session {
         rotation: impl Future<Output = Result<RotationStatus, NodeError>>,
     ) -> Result<RotationStatus, NodeError> {
         let caller = self.authorize_latest(Requirement::Root).await?;
-        let (target, certificate) = self.node.issuer.rotation_target().await?.unzip();
+        let target = self.node.issuer.rotation_target().await?;
+        let is_repeated = is_repetition(request, last.as_ref(), target.as_ref());
 
-        // Find out whether the request repeats an earlier one.
         let is_start = request == RotationRequest::Start;
         let action = if is_start { "trust a new CA" } else { "finish replacing the CA" };
-        let is_repeated = if is_start {
-            // A start is repeated if this session has started the same rotation, and the rotation
-            // is still at its first step.
-            let is_same = last.is_some_and(|last| {
-                last.request == request && Some(&last.certificate) == certificate.as_ref()
-            });
-            is_same && target == Some(Step::TrustsBoth)
-        } else {
-            // A finish is repeated if the rotation is past its first step. Switching certificates
-            // ends connections, so the repetition may arrive in a new session. A new `kv` command
-            // is recognized by asking for the status first.
-            let is_new_command = last.is_some_and(|last| last.request == RotationRequest::Status);
-            target > Some(Step::TrustsBoth) && !is_new_command
-        };
-
-        let audited = if is_repeated { None } else { Some(action) };
-        let result = audit::record_if_cancelled(&self.client, &caller, audited, rotation).await;
+        let audited_action = if is_repeated { None } else { Some(action) };
+        let result =
+            audit::record_if_cancelled(&self.client, &caller, audited_action, rotation).await;
 
         // Record a repetition only if it has created another CA, because the new key was lost.
-        let is_new_authority =
-            |status: &RotationStatus| certificate.as_ref() != Some(&status.certificate);
-        if !is_repeated || result.as_ref().is_ok_and(is_new_authority) {
+        let has_new_authority = result.as_ref().is_ok_and(|status| {
+            target.as_ref().is_none_or(|target| target.certificate != status.certificate)
+        });
+        if !is_repeated || has_new_authority {
             audit::record(&self.client, &caller, action, &result);
         }
         result
@@ -130,7 +143,7 @@ impl Session {
     /// Reports a denial in the same way, whether the server or the store has noticed it.
     pub(super) fn normalize_auth_error<T>(&self, result: StoreResult<T>) -> StoreResult<T> {
         if let Ok(Err(CommandError::Auth(error))) = result {
-            Err(self.error(error))
+            Err(self.error_for_client(error))
         } else {
             result
         }
@@ -157,7 +170,7 @@ impl NodeRpc for Session {
             matches!(result, Ok(OperationResult { outcome: KvOutcome::Failed {}, .. }));
         if has_failed && !key.first().is_empty() {
             let denial = self.permits(&caller, requirement).err();
-            result = Err(self.error(denial.unwrap_or(AuthError::PermissionDenied)));
+            result = Err(self.error_for_client(denial.unwrap_or(AuthError::PermissionDenied)));
         }
 
         if let Some(action) = action {
@@ -257,7 +270,7 @@ impl NodeRpc for Session {
     ) -> StoreResult<Answer> {
         // Limit the number of range reads in progress on this connection.
         let is_range = !matches!(read.keys, Keys::One(_));
-        let _permit = if is_range { self.ranges.acquire().await.ok() } else { None };
+        let _permit = if is_range { self.range_permits.acquire().await.ok() } else { None };
         self.guard_read(
             read_access(&read.keys.clone()),
             pin!(self.node().find(context, read, consistency)),
@@ -267,11 +280,13 @@ impl NodeRpc for Session {
 
     async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {
         // Limit the number of commands with large results in progress on this connection.
-        let has_ranges = match &command {
-            Command::Do(operation) | Command::DoOverlapping(operation) => has_ranges(operation),
+        let needs_permit = match &command {
+            Command::Do(operation) | Command::DoOverlapping(operation) => {
+                needs_range_permit(operation)
+            }
             _ => false,
         };
-        let permit = if has_ranges { self.ranges.acquire().await.ok() } else { None };
+        let permit = if needs_permit { self.range_permits.acquire().await.ok() } else { None };
 
         // Authorize the command. Like etcd, report an invalid request rather than a denial.
         let authorization = self.authorize_write(Requirement::Command(&command)).await;
@@ -289,7 +304,8 @@ impl NodeRpc for Session {
         // Execute the command. It is copied only if the audit log or a second attempt needs it.
         let audited_command = self.describe_if_audited(|| Some(command.clone()));
         let action = audited_command.as_ref().map(audit::describe_command);
-        let retry = self.has_unused_credentials(&caller).then(|| command.clone());
+        let command_to_retry =
+            if self.has_unused_credentials(&caller) { Some(command.clone()) } else { None };
         let request = Box::pin(self.node.router.execute_as(&caller, command));
         let result = self.normalize_auth_error(
             audit::record_if_cancelled(&self.client, &caller, action.as_deref(), request).await,
@@ -297,7 +313,7 @@ impl NodeRpc for Session {
 
         // If authentication was enabled meanwhile, try again with the client's credentials.
         if let Err(NodeError::Auth(_)) = result
-            && let Some(command) = retry
+            && let Some(command) = command_to_retry
         {
             drop(permit);
             return self.execute_again(context, command).await;
@@ -356,7 +372,7 @@ impl NodeRpc for Session {
         let store = self.node.router.store()?;
         let mut permit = None;
         let is_large = store.with_store(Store::lease_count) >= LARGE_RESULT;
-        store.replica.pacer.collect(is_large, &mut permit).await;
+        store.replica.pacer.next_turn_to_collect(is_large, &mut permit).await;
 
         let leases =
             self.guard_read(Requirement::Login, Box::pin(self.node().leases(context))).await?;
@@ -365,7 +381,7 @@ impl NodeRpc for Session {
         for batch in leases.chunks(STEP) {
             let ids: Vec<LeaseId> = batch.iter().map(|(id, _)| *id).collect();
             self.authorize(Requirement::Leases(Access::Read, &ids)).await?;
-            store.replica.pacer.turn().await;
+            store.replica.pacer.next_turn().await;
         }
         Ok(leases)
     }
@@ -409,27 +425,32 @@ impl NodeRpc for Session {
     ) -> Result<(), NodeError> {
         let is_expected = address.as_ref().is_some_and(|address| self.is_expected(server, address));
         let join = Box::pin(self.node().join(context, server, address, replaces));
+        if is_expected && replaces.is_none() {
+            return join.await;
+        }
         let action = match replaces {
-            None if is_expected => return join.await,
             None => format!("add server {server}"),
             Some(old) => format!("replace server {old} with {server}"),
         };
 
         // A server with a certificate for an unused ID may add itself. Anything else needs `root`.
         let admission = &self.node.admission;
-        match &self.client.channel {
-            Channel::ServerCertificate(certificate)
-                if admission.accept_applicant(server, certificate) =>
-            {
-                let result = join.await;
-                if result.is_ok() {
-                    admission.forget_applicants(|applicant| applicant == server);
-                }
-                audit::record(&self.client, &Caller::Server, &action, &result);
-                result
+        let is_applicant = match &self.client.channel {
+            Channel::ServerCertificate(certificate) => {
+                admission.accept_applicant(server, certificate)
             }
-            _ => self.as_root(action, join).await,
+            _ => false,
+        };
+        if !is_applicant {
+            return self.as_root(action, join).await;
         }
+
+        let result = join.await;
+        if result.is_ok() {
+            admission.forget_applicants(|applicant| applicant == server);
+        }
+        audit::record(&self.client, &Caller::Server, &action, &result);
+        result
     }
 
     async fn leave(self, context: Context, server: Server) -> Result<(), NodeError> {

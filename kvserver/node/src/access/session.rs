@@ -4,8 +4,9 @@
 //! TLS certificate of its connection). The result is a [`Caller`], which the store compares with
 //! the [`Requirement`] of a request.
 //!
-//! This server's copy of the users and roles may lag behind the leader's. A request that the local
-//! copy allows goes ahead at once. Before refusing one, the server catches up and checks again.
+//! This server's copy of the users and roles may lag behind the leader's. If the local copy allows
+//! a request, `authorize` trusts that copy. Before refusing one, it catches up and checks again.
+//! `authorize_latest` and `authorize_write` may also catch up before they allow a request.
 
 use crate::access::audit;
 use crate::access::logins::{Claim, Logins};
@@ -33,7 +34,7 @@ use tokio::sync::Semaphore;
 pub(crate) const MAX_RANGES: usize = 64;
 
 /// Whether an operation counts towards [`MAX_RANGES`]: it only reads, or may return many pairs.
-pub(crate) fn has_ranges(operation: &Operation) -> bool {
+pub(crate) fn needs_range_permit(operation: &Operation) -> bool {
     operation.only_reads() || operation.max_pairs() > MAX_OPERATIONS as u64
 }
 
@@ -74,7 +75,7 @@ pub(crate) struct State {
     /// The last request about the CA, if it succeeded.
     pub(super) last_rotation: Cell<Option<LastRotation>>,
     /// Limits the ranges that the client's pipelined requests collect at a time.
-    pub(super) ranges: Semaphore,
+    pub(super) range_permits: Semaphore,
 }
 
 impl Deref for Session {
@@ -109,7 +110,7 @@ impl Sessions {
             client_ids: RefCell::default(),
             reserved_op: Cell::new(None),
             last_rotation: Cell::new(None),
-            ranges: Semaphore::new(MAX_RANGES),
+            range_permits: Semaphore::new(MAX_RANGES),
         }))
     }
 }
@@ -163,9 +164,10 @@ impl Session {
     /// used instead.
     fn traced_lease(&self) -> ClientIdLease {
         let Router { client_ids, engine, .. } = &*self.node.router;
-        let lease = client_ids.lease_unused(u64::from(engine.wal.incarnation()).saturating_sub(1));
+        let earlier_starts = u64::from(engine.wal.incarnation()).saturating_sub(1);
+        let lease = client_ids.lease_unused(earlier_starts);
         let is_unused = matches!(&engine.backend, Backend::Store(store)
-            if !store.replica.with_machine(|machine| machine.store.has_session(lease.client_id)));
+            if !store.replica.with_machine(|machine| machine.inner.has_session(lease.client_id)));
         if is_unused { lease } else { ClientIdLease { last_op: initial_op_number(), ..lease } }
     }
 
@@ -193,8 +195,9 @@ impl Session {
         self.node.router.caught_up_store().await.map(drop)
     }
 
-    /// Like [`catch_up`](Self::catch_up), but does not wait for an election.
-    async fn refresh(&self) -> Result<(), NodeError> {
+    /// Like [`catch_up`](Self::catch_up), but fails at once if no leader is known. Does nothing
+    /// for the lab service.
+    async fn catch_up_without_election(&self) -> Result<(), NodeError> {
         let engine = &self.node.router.engine;
         match engine.backend {
             Backend::Lab(_) => Ok(()),
@@ -213,7 +216,7 @@ impl Session {
             && self.with_auth(|auth| auth.is_used() && !auth.enabled) == Some(true)
         {
             // Catch up, because authentication may have just been enabled through another server.
-            let _ = self.refresh().await;
+            let _ = self.catch_up_without_election().await;
         }
 
         let is_enabled = self.is_auth_enabled();
@@ -268,7 +271,7 @@ impl Session {
         if !admission.is_own_certificate(certificate) {
             // Catch up, because that server may have just been removed. Ignore a failure: its
             // status requests must work without a leader.
-            let _ = self.refresh().await;
+            let _ = self.catch_up_without_election().await;
         }
         if !admission.is_member(certificate).await {
             audit::record_former_member(&self.client);
@@ -294,7 +297,7 @@ impl Session {
     /// Returns a function that tells whether a stream that starts now must be ended: its client is
     /// no longer a member, or authentication has been enabled since, and the client's channel does
     /// not identify a user or a server.
-    pub(crate) fn watch_identity(&self) -> impl Fn() -> bool {
+    pub(crate) fn identity_loss_check(&self) -> impl Fn() -> bool {
         let was_enabled = self.is_auth_enabled();
         let keeps_identity = || match &self.client.channel {
             Channel::Certificate(name) => {
@@ -333,7 +336,7 @@ impl Session {
     /// password.
     fn known_caller(&self) -> Option<Caller> {
         let State { client, login, .. } = &**self;
-        self.with_auth(|auth| match (&client.credentials, &client.channel) {
+        let caller = self.with_auth(|auth| match (&client.credentials, &client.channel) {
             (None, Channel::Plain) => Some(Caller::Anonymous),
             (None, Channel::Certificate(name)) => {
                 Some(Caller::User { name: name.clone(), password_revision: None })
@@ -344,7 +347,8 @@ impl Session {
                 Some(login.get_or_init(|| caller).clone())
             }
             _ => login.get().cloned(),
-        })?
+        });
+        caller.flatten()
     }
 
     /// The slow path of [`authorize`](Self::authorize): identifies the client, and catches up with
@@ -360,7 +364,7 @@ impl Session {
         };
 
         // Catch up before refusing, and identify the client again if users or roles have changed.
-        self.refresh().await?;
+        self.catch_up_without_election().await?;
         if self.with_auth(Auth::version) != version {
             identity = self.identify().await;
         }
@@ -376,7 +380,7 @@ impl Session {
         if self.node.settings.audit {
             audit::record_denial(&self.client, caller, requirement, error);
         }
-        self.error(error)
+        self.error_for_client(error)
     }
 
     /// Like [`authorize`](Self::authorize), for requests that are not checked again later: a
@@ -385,10 +389,11 @@ impl Session {
         &self,
         requirement: Requirement<'_>,
     ) -> Result<Caller, NodeError> {
-        if !matches!(self.client.channel, Channel::Server | Channel::ServerCertificate(_))
-            || self.client.credentials.is_some()
-        {
-            self.refresh().await?;
+        // Only a user's rights depend on the users and roles, so a server need not wait for them.
+        let acts_as_server = self.client.credentials.is_none()
+            && matches!(self.client.channel, Channel::Server | Channel::ServerCertificate(_));
+        if !acts_as_server {
+            self.catch_up_without_election().await?;
         }
         self.authorize_write(requirement).await
     }
@@ -403,7 +408,7 @@ impl Session {
         if let Channel::ServerCertificate(certificate) = &self.client.channel
             && !self.node.admission.is_own_certificate(certificate)
         {
-            Box::pin(self.refresh()).await?;
+            Box::pin(self.catch_up_without_election()).await?;
         }
         self.authorize(requirement).await
     }
@@ -425,7 +430,7 @@ impl Session {
     }
 
     /// Returns an error that this client can decode.
-    pub(super) fn error(&self, error: AuthError) -> NodeError {
+    pub(super) fn error_for_client(&self, error: AuthError) -> NodeError {
         match self.version {
             ClientVersion::Current => error.into(),
             ClientVersion::Legacy => NodeError::Invalid(error.to_string()),

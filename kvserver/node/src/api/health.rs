@@ -30,6 +30,11 @@ fn check(name: &str, problem: Option<String>) -> Check {
     Check { name: name.to_owned(), problem, harmless: false }
 }
 
+/// Like [`check`], for a problem that leaves the server ready.
+fn warning(name: &str, problem: Option<String>) -> Check {
+    Check { harmless: true, ..check(name, problem) }
+}
+
 /// Describes the server's condition.
 pub(crate) struct Health {
     pub(crate) router: Rc<Router>,
@@ -42,18 +47,18 @@ pub(crate) struct Health {
 impl Health {
     /// Returns this server's Raft state, its disk usage, and what it knows about each member.
     pub(crate) fn status(&self) -> NodeStatus {
-        let server = &self.router.engine;
+        let engine = &self.router.engine;
         let address_book = &self.peers.admission.address_book;
-        let wal = &server.wal;
-        let raft = server.raft();
+        let wal = &engine.wal;
+        let raft = engine.raft();
         let state = raft.state();
         let progress = raft.heard();
         let space = wal.space();
-        server.capacity.report(server.data_bytes());
+        engine.capacity.report(engine.data_bytes());
         let is_leader = state.role == Role::Leader;
         let members = raft.members();
 
-        let member = |server: Server| {
+        let describe_member = |server: Server| {
             let is_self = server == self.peers.me;
             let matched = if is_self {
                 Some(state.last_index)
@@ -74,7 +79,7 @@ impl Health {
             }
         };
 
-        let keys = server.with_data(|machine| machine.count());
+        let keys = engine.with_data(|machine| machine.count());
         NodeStatus {
             cluster: address_book.cluster.clone(),
             server: self.peers.me,
@@ -84,7 +89,7 @@ impl Health {
             role: state.role,
             term: state.term,
             leader: state.leader_id,
-            ready: Handlers::status(server).ready(),
+            ready: Handlers::status(engine).ready(),
             last_index: state.last_index,
             commit_index: state.commit_index,
             // Committed entries are executed immediately, and a leader's internal entries need no
@@ -94,7 +99,7 @@ impl Health {
             log_bytes: raft.live_bytes(),
             keys,
             disk: Disk { free_bytes: space.free_bytes, nearly_full: space.low },
-            members: members.all().into_iter().map(member).collect(),
+            members: members.all().into_iter().map(describe_member).collect(),
             changing: self.members.is_changing(&members),
             removed: self.router.is_removed(),
             founders: address_book.initial_members.clone(),
@@ -112,17 +117,19 @@ impl Health {
             check("disk", engine.capacity.disk_problem()),
             // A full memory is only a warning: all servers fill up together, and must stay
             // reachable for deletes.
-            Check { harmless: true, ..check(Check::MEMORY, memory_problem) },
+            warning(Check::MEMORY, memory_problem),
         ];
 
         if let Some(problem) = engine.capacity.member_problem(engine.data_bytes()) {
-            checks.push(Check { harmless: true, ..check("quota", Some(problem)) });
+            checks.push(warning("quota", Some(problem)));
         }
-        checks.extend(self.check_certificate());
+        if let Some(certificate_check) = self.check_certificate() {
+            checks.push(certificate_check);
+        }
         if self.issuer.is_rotating() && self.peers.raft.state().role == Role::Leader {
             let problem = "the CA is being replaced, and the old one is still trusted. Give all \
                            clients new certificates, then run `kv cluster rotate-ca --finish`";
-            checks.push(Check { harmless: true, ..check("authority", Some(problem.to_owned())) });
+            checks.push(warning("authority", Some(problem.to_owned())));
         }
         checks
     }
@@ -238,7 +245,8 @@ impl Health {
 
         // Explain each refusal, and what to do if too few voters are left.
         let mut message = "there is no leader".to_owned();
-        for (peer, refusal) in missing.iter().filter_map(|peer| Some((peer, refusals.get(peer)?))) {
+        for peer in &missing {
+            let Some(refusal) = refusals.get(peer) else { continue };
             message += &format!(
                 ". {} and {peer} are refusing each other's connections: {refusal}",
                 self.peers.me

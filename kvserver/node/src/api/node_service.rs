@@ -227,7 +227,7 @@ impl NodeRpc for NodeService {
         // A stale read on a server that has had no leader since its start is served from disk,
         // which has committed entries that Raft has not delivered yet.
         let on_disk = self.router.disk_fallback(consistency).await?;
-        let copy = match on_disk.as_deref() {
+        let disk_store = match on_disk.as_deref() {
             Some(DiskState { machine: DiskMachine::Store(log), .. }) => Some(&log.machine.store),
             _ => None,
         };
@@ -242,9 +242,9 @@ impl NodeRpc for NodeService {
         // returns the error.
         let is_one_key = matches!(read.keys, Keys::One(_));
         let answer = if is_one_key || read.keys.first().is_empty() {
-            store.with_store(|store| copy.unwrap_or(store).read(&read))
+            store.with_store(|store| disk_store.unwrap_or(store).read(&read))
         } else {
-            Box::pin(store.scan(Operation::Read(read), copy)).await?
+            Box::pin(store.scan(Operation::Read(read), disk_store)).await?
         };
         finish_get(traced, || read_outcome(&answer, is_one_key));
         Ok(answer)
@@ -268,8 +268,8 @@ impl NodeRpc for NodeService {
         let store = self.router.store()?;
         let renewal = store.leases.renew(leases, self.router.deadline()).await;
         let seconds = renewal.map_err(|_| NodeError::NoLeader)?;
-        let count = seconds.iter().filter(|seconds| **seconds > 0).count();
-        self.router.engine.meter.metrics.etcd.leases_renewed.inc_by(count as u64);
+        let renewed_count = seconds.iter().filter(|seconds| **seconds > 0).count();
+        self.router.engine.meter.metrics.etcd.leases_renewed.inc_by(renewed_count as u64);
         Ok(seconds)
     }
 

@@ -98,10 +98,16 @@ impl Issuer {
     ) -> Result<Enrollment, NodeError> {
         // Read the files first, so that a failure does not use up the token.
         let (authority, authority_key) = self.shared_authority()?;
-        let authority = authority.certificate_pem();
+        let certificate = authority.certificate_pem();
 
-        let server = self.update_latest(|state| self.use_invitation(state, request)).await?;
-        Ok(Enrollment { cluster: self.settings.cluster.clone(), server, authority, authority_key })
+        let server =
+            self.update_latest(|announcements| self.use_invitation(announcements, request)).await?;
+        Ok(Enrollment {
+            cluster: self.settings.cluster.clone(),
+            server,
+            authority: certificate,
+            authority_key,
+        })
     }
 
     /// Marks the request's token as used, and returns the new server's ID. A retry of the same

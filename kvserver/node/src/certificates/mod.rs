@@ -2,4 +2,4 @@
 
 mod enrollment;
 pub(crate) mod issuer;
-mod rotation;
+pub(crate) mod rotation;

@@ -42,6 +42,14 @@ pub(crate) struct Rotation {
     steps: BTreeMap<Server, Step>,
 }
 
+/// What the latest rotation asks of the servers.
+pub(crate) struct RotationTarget {
+    /// The step that they should reach.
+    pub(crate) step: Step,
+    /// The new CA's certificate in PEM format.
+    pub(crate) certificate: String,
+}
+
 impl Metadata for Option<Rotation> {
     const NAME: &str = "authority";
 }
@@ -72,9 +80,10 @@ impl Issuer {
         Ok(self.rotation_state())
     }
 
-    /// Returns the step that the servers should reach, and the new CA's certificate.
-    pub(crate) async fn rotation_target(&self) -> Result<Option<(Step, String)>, NodeError> {
-        Ok(self.latest_rotation().await?.map(|state| (state.target, state.certificate)))
+    /// Returns the target of the latest rotation, if there has been one.
+    pub(crate) async fn rotation_target(&self) -> Result<Option<RotationTarget>, NodeError> {
+        let Some(state) = self.latest_rotation().await? else { return Ok(None) };
+        Ok(Some(RotationTarget { step: state.target, certificate: state.certificate }))
     }
 
     /// Whether the cluster or this server is in the middle of a rotation.
@@ -153,7 +162,9 @@ impl Issuer {
         responsive: &BTreeSet<Server>,
     ) -> Result<(), NodeError> {
         let current = self.latest_rotation().await?;
-        if let Some(state) = current.as_ref().filter(|state| state.target < Step::Finished) {
+        if let Some(state) = &current
+            && state.target < Step::Finished
+        {
             // A rotation is in progress. Replace it only if it has not reached a majority, and no
             // responding server has its key. No client has been given its certificate in that case.
             let is_established =
@@ -176,17 +187,18 @@ impl Issuer {
             steps: members.iter().map(|member| (*member, Step::NotStarted)).collect(),
         };
 
-        let replace = |state: &mut Option<Rotation>| {
-            let is_first = state.as_ref().filter(|state| state.cluster == rotation.cluster)
-                == current.as_ref();
-            if is_first {
+        let publish_if_unchanged = |state: &mut Option<Rotation>| {
+            let latest = state.as_ref().filter(|state| state.cluster == rotation.cluster);
+            let is_unchanged = latest == current.as_ref();
+            if is_unchanged {
                 *state = Some(rotation.clone());
             }
-            Ok::<_, NodeError>(is_first)
+            Ok::<_, NodeError>(is_unchanged)
         };
+        let is_published = self.router.update_metadata(publish_if_unchanged).await?;
 
-        // The key is stored only now, so that a rotation that fails to start leaves nothing behind.
-        if self.router.update_metadata(replace).await? {
+        // Store the key only now, so that a rotation that fails to start leaves nothing behind.
+        if is_published {
             self.advance_files(authority, Step::TrustsBoth).await?;
         }
         Ok(())
@@ -286,8 +298,9 @@ impl Issuer {
             let switch_result = self.switch_if_left_behind().await;
             let step_result = self.take_next_step().await;
 
-            // Log a problem only when it changes.
-            if let Err(NodeError::Invalid(problem)) = switch_result.and(step_result)
+            // Log the first of the two errors, unless it was the last one logged.
+            let result = if switch_result.is_err() { switch_result } else { step_result };
+            if let Err(NodeError::Invalid(problem)) = result
                 && last_problem.as_ref() != Some(&problem)
             {
                 tracing::error!("cannot move to the new CA: {problem}");
@@ -310,7 +323,10 @@ impl Issuer {
         // Change the files, wait until TLS has reloaded them, and only then report the step.
         self.advance_files(authority, state.target).await?;
         sleep(RELOAD_TIME).await;
-        self.update_rotation(&state, |latest| _ = latest.steps.insert(me, state.target)).await?;
+        let report_step = |latest: &mut Rotation| {
+            latest.steps.insert(me, state.target);
+        };
+        self.update_rotation(&state, report_step).await?;
         tracing::info!(step = ?state.target, "replacing the CA");
         Ok(())
     }

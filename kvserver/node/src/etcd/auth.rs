@@ -4,13 +4,14 @@
 //! converted to the [`AuthRequest`] of the native protocol, and handled by the client's session.
 
 use crate::etcd::context::ServerContext;
-use crate::etcd::convert::{keys, permission, permission_message};
+use crate::etcd::convert::{parse_keys, parse_permission, permission_message};
 use crate::etcd::exchange::{RequestStream, ResponseStream, run_cancellable, unary};
 use crate::etcd::messages::{
-    AuthNameRequest, AuthResponse as Header, AuthRoleGetResponse, AuthRoleGrantPermissionRequest,
-    AuthRoleRequest, AuthRoleRevokePermissionRequest, AuthRolesResponse, AuthStatusResponse,
-    AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserGrantRoleRequest,
-    AuthUserRevokeRoleRequest, AuthUsersResponse, AuthenticateRequest, AuthenticateResponse,
+    AuthNameRequest, AuthResponse as EmptyResponse, AuthRoleGetResponse,
+    AuthRoleGrantPermissionRequest, AuthRoleRequest, AuthRoleRevokePermissionRequest,
+    AuthRolesResponse, AuthStatusResponse, AuthUserAddRequest, AuthUserChangePasswordRequest,
+    AuthUserGrantRoleRequest, AuthUserRevokeRoleRequest, AuthUsersResponse, AuthenticateRequest,
+    AuthenticateResponse,
 };
 use crate::etcd::status::{Code, Status};
 use base64::Engine;
@@ -52,7 +53,7 @@ impl ServerContext {
                 let write =
                     pin!(async { Ok(self.session.clone().auth(context(), request).await?) });
                 run_cancellable(responses, write).await?;
-                responses.send(Header { header: self.current_header() }).await
+                responses.send(EmptyResponse { header: self.current_header() }).await
             }
         }
     }
@@ -167,13 +168,13 @@ async fn read_change(
         }
         "RoleGrantPermission" => {
             let AuthRoleGrantPermissionRequest { name, perm } = request!();
-            let parsed = perm.as_ref().and_then(permission);
+            let parsed = perm.as_ref().and_then(parse_permission);
             let permission = parsed.ok_or(Status::invalid("etcdserver: permission not given"))?;
             AuthChange::GrantPermission { role: name, permission }
         }
         "RoleRevokePermission" => {
             let AuthRoleRevokePermissionRequest { role, key, range_end } = request!();
-            AuthChange::RevokePermission { role, keys: keys(&key, &range_end) }
+            AuthChange::RevokePermission { role, keys: parse_keys(&key, &range_end) }
         }
         _ => {
             let message = format!("unknown method {method} for service etcdserverpb.Auth");

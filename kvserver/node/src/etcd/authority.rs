@@ -77,25 +77,25 @@ struct Fields {
     flags: u8,
     integer: Option<PartialInteger>,
     /// The offsets of the rest of the current string.
-    text: Range<usize>,
+    string_offsets: Range<usize>,
     /// Whether the current field's name is `:authority`, as far as it has been read.
     is_authority: bool,
     /// Whether the field is added to the dynamic table.
     is_indexed: bool,
     /// One bit for each entry of the dynamic table, newest in the lowest bit: whether its name is
     /// `:authority`. A later field may take its name from such an entry.
-    table: u128,
+    authority_entries: u128,
 }
 
 impl Fields {
     /// Processes the next byte, and overwrites it if it belongs to the value of an authority.
     fn repair(&mut self, byte: &mut u8) {
-        if let Some(offset) = self.text.next() {
+        if let Some(offset) = self.string_offsets.next() {
             // The byte belongs to a string.
             if self.part == Part::Name {
                 self.is_authority &= self.authority_name().get(offset) == Some(byte);
             } else if self.is_authority && self.is_huffman() {
-                *byte = huffman_placeholder(offset, self.text.end);
+                *byte = huffman_placeholder(offset, self.string_offsets.end);
             } else if self.is_authority {
                 *byte = b'x';
             }
@@ -107,13 +107,17 @@ impl Fields {
                 Part::Name => self.is_authority = number == self.authority_name().len(),
                 Part::Value => {}
             }
-            self.text = 0..number;
+            self.string_offsets = 0..number;
         }
 
         // At the end of a string, go on to the next part.
-        if self.text.is_empty() {
+        if self.string_offsets.is_empty() {
             if self.part == Part::Value && self.is_indexed {
-                self.table = self.table << 1 | u128::from(self.is_authority);
+                // The field becomes the newest entry of the dynamic table.
+                self.authority_entries <<= 1;
+                if self.is_authority {
+                    self.authority_entries |= 1;
+                }
             }
             self.part = if self.part == Part::Name { Part::Value } else { Part::Index };
         }
@@ -136,11 +140,18 @@ impl Fields {
             return;
         }
 
-        // `age` is the position in the dynamic table, if the index refers to a tracked entry of it.
-        let age = index.checked_sub(FIRST_DYNAMIC).filter(|age| *age < u128::BITS as usize);
-        self.is_authority = index == AUTHORITY || age.is_some_and(|age| self.table >> age & 1 == 1);
+        self.is_authority = self.refers_to_authority(index);
         self.is_indexed = self.flags >= LITERAL_WITH_INDEXING;
         self.part = if index == 0 { Part::Name } else { Part::Value };
+    }
+
+    /// Whether the entry with this index, in the static or the dynamic table, is an `:authority`.
+    fn refers_to_authority(&self, index: usize) -> bool {
+        if index < FIRST_DYNAMIC {
+            return index == AUTHORITY;
+        }
+        let position = index - FIRST_DYNAMIC;
+        position < u128::BITS as usize && (self.authority_entries >> position) & 1 == 1
     }
 
     /// Returns the integer that this byte completes. `h2` rejects those that overflow.
@@ -189,23 +200,23 @@ impl AuthorityRepair {
     /// Repairs the next bytes after the preface.
     pub(crate) fn repair(&mut self, mut bytes: &mut [u8]) {
         while let Some(byte) = bytes.first_mut() {
-            let mut count = 1;
+            let mut consumed = 1;
             if self.field_bytes > 0 {
                 self.field_bytes -= 1;
                 self.fields.repair(byte);
             } else if self.other_bytes > 0 {
-                count = self.other_bytes.min(bytes.len());
-                self.other_bytes -= count;
+                consumed = self.other_bytes.min(bytes.len());
+                self.other_bytes -= consumed;
             } else {
                 self.head.push(*byte);
-                self.begin_frame();
+                self.begin_frame_if_complete();
             }
-            bytes = &mut bytes[count..];
+            bytes = &mut bytes[consumed..];
         }
     }
 
     /// Starts a frame if its head is complete.
-    fn begin_frame(&mut self) {
+    fn begin_frame_if_complete(&mut self) {
         // A frame starts with 9 bytes: its length (3), kind, flags and stream ID (4).
         let [high, middle, low, kind, flags, _, _, _, _, ref options @ ..] = self.head[..] else {
             return;

@@ -89,9 +89,9 @@ pub(crate) struct ServerContext {
 pub(crate) struct ConnectionLimits {
     /// Each call that may return many pairs holds a permit from before it reads the store until its
     /// response has been handed to the connection.
-    pub(crate) ranges: Semaphore,
+    pub(crate) range_permits: Semaphore,
     /// Each response that is not small holds a permit until its last byte has left the server.
-    pub(crate) senders: std::sync::Arc<Semaphore>,
+    pub(crate) send_permits: std::sync::Arc<Semaphore>,
 }
 
 impl Deref for ServerContext {
@@ -105,12 +105,12 @@ impl Deref for ServerContext {
 /// The state that all etcd clients of this server share.
 pub(crate) struct Shared {
     /// The cluster ID in response headers: a hash of the cluster's name.
-    pub(crate) cluster: u64,
+    pub(crate) cluster_id: u64,
     pub(crate) me: Server,
     /// The metrics of each known method.
-    pub(crate) methods: BTreeMap<&'static str, MethodMetrics>,
+    pub(crate) method_metrics: BTreeMap<&'static str, MethodMetrics>,
     /// Limits the number of snapshots and hashes in progress, which read the whole history.
-    pub(crate) scans: Semaphore,
+    pub(crate) scan_permits: Semaphore,
     /// The total size of the large requests that are being received.
     pub(crate) upload_bytes: Rc<Cell<usize>>,
     pub(crate) is_stopping: watch::Sender<bool>,
@@ -133,7 +133,7 @@ impl ServerContext {
 
     /// Calls `f` with the current state of the store on this server.
     pub(crate) fn with_store<T>(&self, f: impl FnOnce(&Store) -> T) -> Result<T, Status> {
-        Ok(self.replica()?.with_log(|log| f(&log.machine.store.store)))
+        Ok(self.replica()?.with_log(|log| f(&log.machine.inner.store)))
     }
 
     /// Returns the `header` field for a response at this revision. It is always set; the `Option`
@@ -141,7 +141,7 @@ impl ServerContext {
     pub(crate) fn header(&self, revision: Revision) -> Option<ResponseHeader> {
         let raft_term = self.replica().map_or(0, |replica| replica.raft().state().term);
         Some(ResponseHeader {
-            cluster_id: self.cluster,
+            cluster_id: self.cluster_id,
             member_id: self.me.0.into(),
             revision,
             raft_term,

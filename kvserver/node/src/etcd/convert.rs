@@ -19,10 +19,21 @@ use kv_store::{
 const EVENT_PUT: i32 = 0;
 pub(crate) const EVENT_DELETE: i32 = 1;
 const SORT_DESCEND: i32 = 2;
+const SORT_BY_VERSION: i32 = 1;
+const SORT_BY_CREATE: i32 = 2;
+const SORT_BY_MOD: i32 = 3;
+const SORT_BY_VALUE: i32 = 4;
+const COMPARE_GREATER: i32 = 1;
+const COMPARE_LESS: i32 = 2;
+const COMPARE_NOT_EQUAL: i32 = 3;
+const TARGET_CREATE: i32 = 1;
+const TARGET_MOD: i32 = 2;
+const TARGET_VALUE: i32 = 3;
+const TARGET_LEASE: i32 = 4;
 
 /// Returns the keys in a range. An empty `end` selects a single key, and `\0` selects all keys from
 /// `key` onwards.
-pub(crate) fn keys(key: &[u8], end: &[u8]) -> Keys {
+pub(crate) fn parse_keys(key: &[u8], end: &[u8]) -> Keys {
     match end {
         [] => Keys::One(key.into()),
         [0] => Keys::From(key.into()),
@@ -34,9 +45,9 @@ pub(crate) fn keys(key: &[u8], end: &[u8]) -> Keys {
 const ACCESS_TYPES: [Access; 3] = [Access::Read, Access::Write, Access::ReadWrite];
 
 /// Converts a permission from etcd's format. Returns `None` for an unknown kind of access.
-pub(crate) fn permission(permission: &Permission) -> Option<auth::Permission> {
+pub(crate) fn parse_permission(permission: &Permission) -> Option<auth::Permission> {
     let access = *ACCESS_TYPES.get(usize::try_from(permission.permType).ok()?)?;
-    Some(auth::Permission { access, keys: keys(&permission.key, &permission.range_end) })
+    Some(auth::Permission { access, keys: parse_keys(&permission.key, &permission.range_end) })
 }
 
 /// Converts a permission to etcd's format.
@@ -53,7 +64,7 @@ pub(crate) fn permission_message(
 }
 
 fn required_keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
-    if key.is_empty() { Err(CommandError::NoKey.into()) } else { Ok(keys(key, end)) }
+    if key.is_empty() { Err(CommandError::NoKey.into()) } else { Ok(parse_keys(key, end)) }
 }
 
 /// Converts a request to a store operation.
@@ -63,19 +74,19 @@ pub(crate) trait ToOperation {
 
 impl ToOperation for RangeRequest {
     fn operation(&self) -> Result<Operation, Status> {
-        read(self).map(Operation::Read)
+        parse_range(self).map(Operation::Read)
     }
 }
 
 /// Converts a range request to a store read.
-pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
-    let non_zero = |revision: Revision| (revision != 0).then_some(revision);
-    // The numbers are the positions in `SortTarget`.
+pub(crate) fn parse_range(range: &RangeRequest) -> Result<Read, Status> {
+    // Protobuf cannot tell a missing number from 0, so 0 means that there is no bound.
+    let non_zero = |revision: Revision| if revision == 0 { None } else { Some(revision) };
     let field = match range.sort_target {
-        1 => Field::Version,
-        2 => Field::Created,
-        3 => Field::Modified,
-        4 => Field::Value,
+        SORT_BY_VERSION => Field::Version,
+        SORT_BY_CREATE => Field::Created,
+        SORT_BY_MOD => Field::Modified,
+        SORT_BY_VALUE => Field::Value,
         _ => Field::Key,
     };
     let is_descending = range.sort_order == SORT_DESCEND;
@@ -84,8 +95,8 @@ pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
 
     Ok(Read {
         keys: required_keys(&range.key, &range.range_end)?,
-        revision: Some(range.revision).filter(|revision| *revision > 0),
-        limit: u64::try_from(range.limit).ok().filter(|limit| *limit > 0),
+        revision: if range.revision > 0 { Some(range.revision) } else { None },
+        limit: if range.limit > 0 { Some(range.limit.unsigned_abs()) } else { None },
         order: if needs_sorting { Some((field, is_descending)) } else { None },
         modified: (non_zero(range.min_mod_revision), non_zero(range.max_mod_revision)),
         created: (non_zero(range.min_create_revision), non_zero(range.max_create_revision)),
@@ -124,17 +135,17 @@ impl ToOperation for DeleteRangeRequest {
 
 impl ToOperation for TxnRequest {
     fn operation(&self) -> Result<Operation, Status> {
-        transaction(self, MAX_OPERATIONS).map(Operation::Txn)
+        parse_txn(self, MAX_OPERATIONS).map(Operation::Txn)
     }
 }
 
 /// Converts a transaction. Nested ones may have only as many operations as it leaves of the limit.
-fn transaction(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
+fn parse_txn(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
     let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
     let remaining = max_operations.checked_sub(count).ok_or(CommandError::TooManyOperations)?;
-    let compare = txn.compare.iter().map(condition).collect::<Result<_, _>>()?;
+    let compare = txn.compare.iter().map(parse_compare).collect::<Result<_, _>>()?;
     let convert_branch = |requests: &[RequestOp]| {
-        requests.iter().map(|request| operation(request, remaining)).collect::<Result<_, _>>()
+        requests.iter().map(|request| parse_operation(request, remaining)).collect::<Result<_, _>>()
     };
     Ok(Txn {
         compare,
@@ -143,39 +154,38 @@ fn transaction(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
     })
 }
 
-fn operation(request: &RequestOp, remaining: usize) -> Result<Operation, Status> {
+fn parse_operation(request: &RequestOp, remaining: usize) -> Result<Operation, Status> {
     match request {
         RequestOp { request_range: Some(range), .. } => range.operation(),
         RequestOp { request_put: Some(put), .. } => put.operation(),
         RequestOp { request_delete_range: Some(delete), .. } => delete.operation(),
-        RequestOp { request_txn: Some(txn), .. } => transaction(txn, remaining).map(Operation::Txn),
+        RequestOp { request_txn: Some(txn), .. } => parse_txn(txn, remaining).map(Operation::Txn),
         // etcd answers an empty operation with "key not found", which is this error's text.
         _ => Err(CommandError::NothingToKeep.into()),
     }
 }
 
-/// Converts a comparison. The numbers are the positions in `CompareResult` and `CompareTarget`.
-fn condition(compare: &Compare) -> Result<kv_store::Compare, Status> {
+fn parse_compare(compare: &Compare) -> Result<kv_store::Compare, Status> {
     Ok(kv_store::Compare {
         keys: required_keys(&compare.key, &compare.range_end)?,
         is: match compare.result {
-            1 => Relation::Greater,
-            2 => Relation::Less,
-            3 => Relation::NotEqual,
+            COMPARE_GREATER => Relation::Greater,
+            COMPARE_LESS => Relation::Less,
+            COMPARE_NOT_EQUAL => Relation::NotEqual,
             _ => Relation::Equal,
         },
         to: match compare.target {
-            1 => Operand::Created(compare.create_revision),
-            2 => Operand::Modified(compare.mod_revision),
-            3 => Operand::Value((&compare.value).into()),
-            4 => Operand::Lease(compare.lease),
+            TARGET_CREATE => Operand::Created(compare.create_revision),
+            TARGET_MOD => Operand::Modified(compare.mod_revision),
+            TARGET_VALUE => Operand::Value((&compare.value).into()),
+            TARGET_LEASE => Operand::Lease(compare.lease),
             _ => Operand::Version(compare.version),
         },
     })
 }
 
 /// Converts a pair to an etcd message.
-pub(crate) fn pair(pair: Pair) -> KeyValue {
+pub(crate) fn pair_message(pair: Pair) -> KeyValue {
     KeyValue {
         key: Bytes::from_owner(pair.key),
         create_revision: pair.created,
@@ -187,11 +197,11 @@ pub(crate) fn pair(pair: Pair) -> KeyValue {
 }
 
 /// Converts an event to an etcd message, including the previous pair if requested.
-pub(crate) fn event(event: kv_store::Event, with_previous: bool) -> Event {
-    let to_previous = |old: Option<Pair>| if with_previous { old.map(pair) } else { None };
+pub(crate) fn event_message(event: kv_store::Event, with_previous: bool) -> Event {
+    let to_previous = |old: Option<Pair>| if with_previous { old.map(pair_message) } else { None };
     match event {
         kv_store::Event::Put(new, old) => {
-            Event { r#type: EVENT_PUT, kv: Some(pair(new)), prev_kv: to_previous(old) }
+            Event { r#type: EVENT_PUT, kv: Some(pair_message(new)), prev_kv: to_previous(old) }
         }
         kv_store::Event::Delete(key, mod_revision, old) => {
             let kv = KeyValue { key: Bytes::from_owner(key), mod_revision, ..KeyValue::default() };

@@ -11,7 +11,7 @@
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{self, EVENT_DELETE};
 use crate::etcd::exchange::ResponseStream;
-use crate::etcd::framing::PREFIX_BYTES;
+use crate::etcd::framing::{PREFIX_BYTES, UNCOMPRESSED};
 use crate::etcd::messages::{
     DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, TxnResponse, WatchResponse,
 };
@@ -89,10 +89,22 @@ fn start_field(field: u8, length: usize, buffer: &mut Vec<u8>) {
 
 /// Returns the length of a pair as a `KeyValue`.
 fn pair_length(Pair { key, value, created, modified, version, lease }: &Pair) -> usize {
-    let number =
-        |number: &i64| if *number == 0 { 0 } else { 1 + encoded_len_varint(*number as u64) };
-    let bytes = |bytes: &[u8]| if bytes.is_empty() { 0 } else { field_length(bytes.len()) };
-    bytes(key) + number(created) + number(modified) + number(version) + bytes(value) + number(lease)
+    bytes_length(key)
+        + integer_length(*created)
+        + integer_length(*modified)
+        + integer_length(*version)
+        + bytes_length(value)
+        + integer_length(*lease)
+}
+
+/// Returns the number of bytes that [`encode_bytes`] writes.
+fn bytes_length(bytes: &[u8]) -> usize {
+    if bytes.is_empty() { 0 } else { field_length(bytes.len()) }
+}
+
+/// Returns the number of bytes that [`encode_integer`] writes.
+fn integer_length(value: i64) -> usize {
+    if value == 0 { 0 } else { 1 + encoded_len_varint(value as u64) }
 }
 
 /// Writes a pair as a field with this number. Protobuf omits empty and zero values.
@@ -120,8 +132,8 @@ fn encode_integer(field: u8, value: i64, buffer: &mut Vec<u8>) {
     }
 }
 
-/// Calls `f` with the parts of an event: the encoding of its type, its pair and the previous pair.
-fn with_parts<T>(event: &Event, f: impl FnOnce(&[u8], &Pair, Option<&Pair>) -> T) -> T {
+/// Calls `f` with the fields of an event: the encoding of its type, its pair and the previous pair.
+fn with_event_fields<T>(event: &Event, f: impl FnOnce(&[u8], &Pair, Option<&Pair>) -> T) -> T {
     match event {
         Event::Put(new, old) => f(&[], new, old.as_ref()),
         Event::Delete(key, modified, old) => {
@@ -132,8 +144,8 @@ fn with_parts<T>(event: &Event, f: impl FnOnce(&[u8], &Pair, Option<&Pair>) -> T
 }
 
 fn event_content_length(event: &Event, with_previous: bool) -> usize {
-    with_parts(event, |kind, new, old| {
-        let mut length = kind.len() + field_length(pair_length(new));
+    with_event_fields(event, |encoded_type, new, old| {
+        let mut length = encoded_type.len() + field_length(pair_length(new));
         if with_previous && let Some(old) = old {
             length += field_length(pair_length(old));
         }
@@ -148,8 +160,8 @@ pub(crate) fn event_length(event: &Event, with_previous: bool) -> usize {
 
 fn encode_event(event: &Event, with_previous: bool, buffer: &mut Vec<u8>) {
     start_field(field::WATCH_EVENTS, event_content_length(event, with_previous), buffer);
-    with_parts(event, |kind, new, old| {
-        buffer.extend(kind);
+    with_event_fields(event, |encoded_type, new, old| {
+        buffer.extend(encoded_type);
         encode_pair(field::EVENT_KV, new, buffer);
         if with_previous && let Some(old) = old {
             encode_pair(field::EVENT_PREV_KV, old, buffer);
@@ -312,15 +324,19 @@ async fn wait_for_caller<T>(pacer: &Pacer, waiting: impl Future<Output = T>) -> 
     let mut waiting = std::pin::pin!(waiting);
 
     // Try without a timer first, because there is usually nothing to wait for.
-    let mut result = futures::FutureExt::now_or_never(&mut waiting);
-    while result.is_none() {
-        result = tokio::time::timeout(STALL_TIMEOUT, &mut waiting).await.ok();
+    if let Some(result) = futures::FutureExt::now_or_never(&mut waiting) {
+        return Ok(result);
+    }
+    loop {
+        if let Ok(result) = tokio::time::timeout(STALL_TIMEOUT, &mut waiting).await {
+            return Ok(result);
+        }
         if pacer.is_full() {
-            break;
+            let message =
+                "the response was not read in time, and other reads need its memory; retry it";
+            return Err(Status::new(Code::Unavailable, message));
         }
     }
-    let message = "the response was not read in time, and other reads need its memory; retry it";
-    result.ok_or_else(|| Status::new(Code::Unavailable, message))
 }
 
 /// An item of the list that ends a response.
@@ -357,7 +373,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
     async fn flush_if_full(&mut self) -> Result<(), Status> {
         if self.buffer.len() >= CHUNK_BYTES {
             Box::pin(self.flush()).await?;
-            self.ctx.replica()?.pacer.turn().await;
+            self.ctx.replica()?.pacer.next_turn().await;
             self.buffer.reserve(CHUNK_BYTES + SMALL_RESPONSE_BYTES);
         }
         Ok(())
@@ -369,18 +385,21 @@ impl<'a, R: ResponseStream> Output<'a, R> {
             let message = "the response exceeds gRPC's limit of 4 GiB; request fewer keys";
             let too_large = |_| Status::new(Code::ResourceExhausted, message);
             self.buffer.reserve(length.min(CHUNK_BYTES) + PREFIX_BYTES);
-            self.buffer.push(0);
+            self.buffer.push(UNCOMPRESSED);
             self.buffer.extend(u32::try_from(length).map_err(too_large)?.to_be_bytes());
         }
         Ok(())
     }
 
     /// Sends the response to a range, a deletion or a transaction.
-    pub(crate) async fn answer(mut self, Answer { revision, done }: Answer) -> Result<(), Status> {
+    pub(crate) async fn send_answer(
+        mut self,
+        Answer { revision, done }: Answer,
+    ) -> Result<(), Status> {
         let pacer = &self.ctx.replica()?.pacer;
         let header = self.ctx.header(revision);
         let count = pair_count(&done);
-        let unsent = pacer.unsent::<Pair>(count);
+        let unsent = pacer.count_as_unsent::<Pair>(count);
         let is_json = R::IS_JSON;
 
         // Encode everything but the pairs, on another thread if there are many.
@@ -393,8 +412,8 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         // Unless the response is small, wait until the connection has room for it.
         let mut permit = None;
         if outline.length() > SMALL_RESPONSE_BYTES {
-            let senders = self.ctx.connection.senders.clone();
-            permit = Box::pin(wait_for_caller(pacer, senders.acquire_owned())).await?.ok();
+            let permits = self.ctx.connection.send_permits.clone();
+            permit = Box::pin(wait_for_caller(pacer, permits.acquire_owned())).await?.ok();
         }
 
         // Encode the pairs, and send each chunk when it is full.
@@ -407,7 +426,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
                     if index > 0 {
                         self.buffer.push(b',');
                     }
-                    write_json(&convert::pair(pair), &mut self.buffer);
+                    write_json(&convert::pair_message(pair), &mut self.buffer);
                 } else {
                     encode_pair(field, &pair, &mut self.buffer);
                 }
@@ -425,12 +444,12 @@ impl<'a, R: ResponseStream> Output<'a, R> {
     }
 
     /// Sends a response that ends with a list.
-    pub(crate) async fn list<T: ListItem>(
+    pub(crate) async fn send_list<T: ListItem>(
         mut self,
         head: &(impl Message + Serialize),
         items: Vec<T>,
     ) -> Result<(), Status> {
-        let _unsent = self.ctx.replica()?.pacer.unsent::<T>(items.len());
+        let _unsent = self.ctx.replica()?.pacer.count_as_unsent::<T>(items.len());
         let name = T::FIELD_NAME;
         let length: usize = items.iter().map(|item| field_length(item.protobuf().len())).sum();
         self.start_message(head.encoded_len() + length)?;
@@ -455,7 +474,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
     }
 
     /// Writes a small response as protobuf for each of these watches, but encodes it only once.
-    pub(crate) async fn events_for_all(
+    pub(crate) async fn write_events_for_all(
         &mut self,
         head: &WatchResponse,
         events: &[Event],
@@ -477,7 +496,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
     }
 
     /// Writes a watch's response. `length` is the sum of [`event_length`] for its events.
-    pub(crate) async fn events(
+    pub(crate) async fn write_events(
         &mut self,
         head: &WatchResponse,
         events: &[Event],
@@ -496,7 +515,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
             let buffer = &mut self.buffer;
             if R::IS_JSON {
                 buffer.extend(if index == 0 { r#","events":["# } else { "," }.bytes());
-                write_json(&convert::event(event.clone(), with_previous), buffer);
+                write_json(&convert::event_message(event.clone(), with_previous), buffer);
             } else {
                 encode_event(event, with_previous, buffer);
             }

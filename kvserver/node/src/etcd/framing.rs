@@ -19,6 +19,9 @@ use serde::de::DeserializeOwned;
 use std::io::Read;
 
 pub(super) const PREFIX_BYTES: usize = 5;
+// The values of the compression flag.
+pub(super) const UNCOMPRESSED: u8 = 0;
+const COMPRESSED: u8 = 1;
 /// The maximum size of a received message, before and after decompression, as in etcd.
 const MAX_MESSAGE_BYTES: usize = 2 << 20;
 
@@ -88,9 +91,11 @@ impl<'a> Body<'a> {
         self.buffer.advance(PREFIX_BYTES);
         let message = self.buffer.split_to(length).freeze();
         match flag {
-            0 => Ok(Some(message)),
-            1 if self.is_gzip => decompress(&message).map(Some),
-            1 => Err(malformed_error("compressed flag set with identity or empty encoding")),
+            UNCOMPRESSED => Ok(Some(message)),
+            COMPRESSED if self.is_gzip => decompress(&message).map(Some),
+            COMPRESSED => {
+                Err(malformed_error("compressed flag set with identity or empty encoding"))
+            }
             _ => Err(malformed_error(format!("received unexpected payload format {flag}"))),
         }
     }
@@ -171,8 +176,9 @@ impl Body<'_> {
     async fn next_encoded(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
             if let Some(message) = self.take_message()? {
-                let may_exceed = self.is_txn && message.len() > MAX_FIELDS;
-                if may_exceed && count_fields(&message, 0) > MAX_FIELDS {
+                // A field takes at least one byte, so only a long message needs to be counted.
+                let is_long_txn = self.is_txn && message.len() > MAX_FIELDS;
+                if is_long_txn && count_fields(&message, 0) > MAX_FIELDS {
                     return Err(CommandError::TooManyOperations.into());
                 }
                 return Ok(Some(message));
@@ -221,17 +227,17 @@ impl RequestStream for Body<'_> {
     }
 }
 
-/// Encodes messages, each with its prefix. `length` is their total length.
-pub(super) fn encode_frames(responses: &[impl Message], length: usize) -> Bytes {
-    let mut bytes = Vec::with_capacity(responses.len() * PREFIX_BYTES + length);
+/// Encodes messages, each with its prefix. `total_length` excludes the prefixes.
+pub(super) fn encode_frames(responses: &[impl Message], total_length: usize) -> Bytes {
+    let mut bytes = Vec::with_capacity(responses.len() * PREFIX_BYTES + total_length);
     for response in responses {
         // Leave room for the prefix, and fill in the length afterwards.
         let start = bytes.len() + PREFIX_BYTES;
         bytes.resize(start, 0);
-        // `encode` would compute the length again.
+        // Use `encode_raw`, because `encode` would compute the length again.
         response.encode_raw(&mut bytes);
         let length = (bytes.len() - start) as u32;
-        bytes[start - 4..start].copy_from_slice(&length.to_be_bytes());
+        bytes[start - size_of::<u32>()..start].copy_from_slice(&length.to_be_bytes());
     }
     bytes.into()
 }

@@ -67,7 +67,7 @@ pub(crate) async fn serve(
     connection.await.map_err(io::Error::other)
 }
 
-fn response(status: StatusCode, value: &Value) -> Response<Body> {
+fn json_response(status: StatusCode, value: &Value) -> Response<Body> {
     text_response(status, JSON, value.to_string())
 }
 
@@ -84,11 +84,17 @@ fn text_response(
 
 fn error_response(error: &Status) -> Response<Body> {
     let Status { code, text } = error;
-    response(code.http_status(), &json!({"error": text, "message": text, "code": *code as u16}))
+    json_response(
+        code.http_status(),
+        &json!({"error": text, "message": text, "code": *code as u16}),
+    )
 }
 
-/// Handles a GET request.
-async fn get(ctx: &ServerContext, path: &str, query: &str) -> Result<Response<Body>, Status> {
+async fn handle_get(
+    ctx: &ServerContext,
+    path: &str,
+    query: &str,
+) -> Result<Response<Body>, Status> {
     // Clients choose the protocol version before they log in.
     if ctx.session.lacks_certificate() && path != "/version" {
         ctx.authorize(Requirement::Login).await?;
@@ -110,7 +116,7 @@ async fn get(ctx: &ServerContext, path: &str, query: &str) -> Result<Response<Bo
             let content_type = HeaderValue::from_static(Format::Text.content_type());
             Ok(text_response(StatusCode::OK, content_type, body))
         }
-        _ => match ctx.probe(path, query).await {
+        _ => match ctx.run_probe(path, query).await {
             Some((status, body)) => Ok(text_response(status, TEXT, body)),
             None => Err(Status::new(Code::NotFound, "Not Found")),
         },
@@ -125,14 +131,13 @@ where
 {
     let ctx = ctx.for_request(request.headers());
     let path = request.uri().path();
-    let method = request.method();
-    if *method == Method::GET {
-        let response = get(&ctx, path, request.uri().query().unwrap_or_default()).await;
+    if request.method() == Method::GET {
+        let response = handle_get(&ctx, path, request.uri().query().unwrap_or_default()).await;
         return response.unwrap_or_else(|error| error_response(&error));
     }
 
     let method = match methods::method_for_path(path) {
-        Some(name) if *method == Method::POST => name,
+        Some(name) if request.method() == Method::POST => name,
         _ => return error_response(&Status::new(Code::NotFound, "Not Found")),
     };
     // Refuse browsers. Otherwise any web page could send requests to a server that is running on
@@ -201,7 +206,8 @@ async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respon
     let (sender, mut receiver) = mpsc::channel(1);
     let mut work = Box::pin(async move {
         let mut responses = JsonStream { sender, is_streaming };
-        if let Err(error) = methods::handle_call(&ctx, &call, Messages(body), &mut responses).await
+        if let Err(error) =
+            methods::handle_call(&ctx, &call, Messages { unread: body }, &mut responses).await
         {
             // Sending fails if the caller has disconnected.
             let _ = responses.sender.send(Err(error)).await;
@@ -210,17 +216,17 @@ async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respon
 
     // Run the call here until its first response, so that it is dropped if the caller disconnects.
     // If it has more to send, it continues as a separate task.
-    let (first, is_complete) = tokio::select! {
+    let (first_response, is_complete) = tokio::select! {
         biased;
         () = &mut work => (receiver.next().await, true),
-        first = receiver.next() => (first, false),
+        response = receiver.next() => (response, false),
     };
     if !is_complete {
         tokio::task::spawn_local(work);
     }
 
     // Send a complete response at once. Otherwise choose the status of the stream.
-    let status = match &first {
+    let status = match &first_response {
         Some(Ok(body)) if is_complete && !is_streaming => {
             return text_response(StatusCode::OK, JSON, body.clone());
         }
@@ -232,7 +238,7 @@ async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respon
         _ => StatusCode::OK,
     };
 
-    let lines = futures::stream::iter(first).chain(receiver);
+    let lines = futures::stream::iter(first_response).chain(receiver);
     let frames = lines.map(|line| Ok(Frame::data(line.unwrap_or_else(error_line))));
     let mut response = Response::new(BodyExt::boxed(StreamBody::new(frames)));
     *response.status_mut() = status;
@@ -256,16 +262,18 @@ fn error_line(error: Status) -> Bytes {
 }
 
 /// The messages in a body, in order.
-struct Messages(Bytes);
+struct Messages {
+    unread: Bytes,
+}
 
 impl RequestStream for Messages {
     async fn next<M: Message + Default + DeserializeOwned>(&mut self) -> Result<Option<M>, Status> {
-        check_size(&self.0).map_err(Status::invalid)?;
-        let mut values = serde_json::Deserializer::from_slice(&self.0).into_iter::<Value>();
+        check_size(&self.unread).map_err(Status::invalid)?;
+        let mut values = serde_json::Deserializer::from_slice(&self.unread).into_iter::<Value>();
         let Some(value) = values.next() else { return Ok(None) };
         let end = values.byte_offset();
         let message = value.and_then(json::read);
-        self.0.advance(end);
+        self.unread.advance(end);
         message.map(Some).map_err(|error| Status::invalid(error.to_string()))
     }
 

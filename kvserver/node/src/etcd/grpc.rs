@@ -60,6 +60,10 @@ const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const STATUS_OK: HeaderValue = HeaderValue::from_static("0");
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 
+// The values of h2's parameter `end_of_stream`.
+const END_OF_STREAM: bool = true;
+const MORE_FOLLOWS: bool = false;
+
 /// Serves a connection until it ends.
 pub(crate) async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin,
@@ -123,7 +127,7 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
 
     // Run the call, and end the stream with its status.
     let ctx = ctx.for_request(&head.headers);
-    let result = async {
+    let run_call = async {
         let call = Call {
             method: head.uri.path().trim_start_matches('/'),
             needs_leader: head.headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
@@ -131,7 +135,7 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
         };
         methods::handle_call(&ctx, &call, Body::new(&ctx, &head, body)?, &mut responses).await
     };
-    let result = result.await;
+    let result = run_call.await;
     // Sending fails if the caller has disconnected.
     let _ = responses.end(result);
 }
@@ -154,8 +158,9 @@ async fn respond_with(
     response: Response<gateway::Body>,
 ) -> Result<(), Status> {
     let (head, mut body) = response.into_parts();
-    let mut stream =
-        respond.send_response(Response::from_parts(head, ()), false).map_err(disconnected_error)?;
+    let mut stream = respond
+        .send_response(Response::from_parts(head, ()), MORE_FOLLOWS)
+        .map_err(disconnected_error)?;
 
     loop {
         let frame = tokio::select! {
@@ -166,17 +171,19 @@ async fn respond_with(
             Some(Ok(frame)) => {
                 let Ok(chunk) = frame.into_data() else { continue };
                 if !chunk.is_empty() {
-                    send(&mut stream, chunk).await?;
+                    send_when_ready(&mut stream, chunk).await?;
                 }
             }
             Some(Err(never)) => match never {},
-            None => return stream.send_data(Bytes::new(), true).map_err(disconnected_error),
+            None => {
+                return stream.send_data(Bytes::new(), END_OF_STREAM).map_err(disconnected_error);
+            }
         }
     }
 }
 
 /// Sends bytes once the caller has received the preceding data.
-async fn send(stream: &mut SendStream<Bytes>, bytes: Bytes) -> Result<(), Status> {
+async fn send_when_ready(stream: &mut SendStream<Bytes>, bytes: Bytes) -> Result<(), Status> {
     stream.reserve_capacity(bytes.len());
     while stream.capacity() == 0 {
         match poll_fn(|context| stream.poll_capacity(context)).await {
@@ -185,7 +192,7 @@ async fn send(stream: &mut SendStream<Bytes>, bytes: Bytes) -> Result<(), Status
             None => return Err(Status::disconnected()),
         }
     }
-    stream.send_data(bytes, false).map_err(disconnected_error)
+    stream.send_data(bytes, MORE_FOLLOWS).map_err(disconnected_error)
 }
 
 fn disconnected_error(_: h2::Error) -> Status {
@@ -205,7 +212,7 @@ impl Reply {
         let mut response = Response::new(());
         *response.status_mut() = status;
         // Sending fails if the caller has disconnected.
-        let _ = self.respond.send_response(response, true);
+        let _ = self.respond.send_response(response, END_OF_STREAM);
     }
 
     /// Ends the call with its gRPC status.
@@ -230,7 +237,7 @@ impl Reply {
         *response.headers_mut() = trailers;
         response.headers_mut().insert(CONTENT_TYPE, GRPC);
         response.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip"));
-        self.respond.send_response(response, true).map(drop)
+        self.respond.send_response(response, END_OF_STREAM).map(drop)
     }
 }
 
@@ -264,13 +271,14 @@ impl ResponseStream for Reply {
         if let Some(stream) = &mut self.stream {
             // The first message is queued immediately. Later messages wait until the caller has
             // received the previous ones.
-            return send(stream, bytes).await;
+            return send_when_ready(stream, bytes).await;
         }
 
         let mut response = Response::new(());
         response.headers_mut().insert(CONTENT_TYPE, GRPC);
-        let mut stream = self.respond.send_response(response, false).map_err(disconnected_error)?;
-        stream.send_data(bytes, false).map_err(disconnected_error)?;
+        let mut stream =
+            self.respond.send_response(response, MORE_FOLLOWS).map_err(disconnected_error)?;
+        stream.send_data(bytes, MORE_FOLLOWS).map_err(disconnected_error)?;
         self.stream = Some(stream);
         Ok(())
     }

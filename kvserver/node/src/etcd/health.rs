@@ -4,9 +4,29 @@ use crate::etcd::context::ServerContext;
 use http::StatusCode;
 use serde_json::json;
 
-const LIVENESS_CHECKS: &[&str] = &["serializable_read"];
-const READINESS_CHECKS: &[&str] =
-    &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
+#[derive(Clone, Copy)]
+enum Check {
+    DataCorruption,
+    SerializableRead,
+    LinearizableRead,
+    NonLearner,
+}
+
+impl Check {
+    /// Returns the name of the check in paths, queries and responses.
+    fn name(self) -> &'static str {
+        match self {
+            Check::DataCorruption => "data_corruption",
+            Check::SerializableRead => "serializable_read",
+            Check::LinearizableRead => "linearizable_read",
+            Check::NonLearner => "non_learner",
+        }
+    }
+}
+
+const LIVENESS_CHECKS: &[Check] = &[Check::SerializableRead];
+const READINESS_CHECKS: &[Check] =
+    &[Check::DataCorruption, Check::SerializableRead, Check::LinearizableRead, Check::NonLearner];
 
 /// Returns the values of a query parameter.
 fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
@@ -15,7 +35,8 @@ fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a s
 }
 
 /// Returns the checks that a path selects, or `None` if it is not a path of health checks.
-fn select_checks(path: &str, query: &str) -> Option<Vec<&'static str>> {
+fn select_checks(path: &str, query: &str) -> Option<Vec<Check>> {
+    // The path is `/ENDPOINT` or `/ENDPOINT/CHECK`. Skip its leading slash.
     let mut segments = path.get(1..)?.splitn(2, '/');
     let mut checks = match segments.next()? {
         "livez" => LIVENESS_CHECKS.to_vec(),
@@ -24,11 +45,11 @@ fn select_checks(path: &str, query: &str) -> Option<Vec<&'static str>> {
     };
 
     if let Some(name) = segments.next() {
-        let check = checks.into_iter().find(|check| *check == name)?;
+        let check = checks.into_iter().find(|check| check.name() == name)?;
         return Some(vec![check]);
     }
     for excluded in query_values(query, "exclude") {
-        checks.retain(|check| *check != excluded);
+        checks.retain(|check| check.name() != excluded);
     }
     Some(checks)
 }
@@ -48,11 +69,11 @@ impl ServerContext {
         {
             Some("ALARM NOSPACE".to_owned())
         } else if has_parameter("serializable", "true") {
-            self.problem("serializable_read").await
+            self.run_check(Check::SerializableRead).await
         } else if self.replica().is_ok() && !self.has_leader() {
             Some("RAFT NO LEADER".to_owned())
         } else {
-            self.problem("linearizable_read").await
+            self.run_check(Check::LinearizableRead).await
         };
 
         let is_healthy = problem.is_none();
@@ -63,14 +84,15 @@ impl ServerContext {
 
     /// Runs the checks of `/livez` or `/readyz`, or the one that a longer path names. Returns
     /// `None` for other paths.
-    pub(crate) async fn probe(&self, path: &str, query: &str) -> Option<(StatusCode, String)> {
+    pub(crate) async fn run_probe(&self, path: &str, query: &str) -> Option<(StatusCode, String)> {
         let mut lines = String::new();
         let mut has_failed = false;
         for check in select_checks(path, query)? {
-            match self.problem(check).await {
-                None => lines += &format!("[+]{check} ok\n"),
+            let name = check.name();
+            match self.run_check(check).await {
+                None => lines += &format!("[+]{name} ok\n"),
                 Some(error) => {
-                    lines += &format!("[-]{check} failed: {error}\n");
+                    lines += &format!("[-]{name} failed: {error}\n");
                     has_failed = true;
                 }
             }
@@ -85,24 +107,24 @@ impl ServerContext {
     }
 
     /// Runs one check. Returns why it has failed, if it has.
-    async fn problem(&self, check: &str) -> Option<String> {
+    async fn run_check(&self, check: Check) -> Option<String> {
         match check {
-            "serializable_read" => self.replica().err().map(|status| status.text.into_owned()),
+            Check::SerializableRead => self.replica().err().map(|status| status.text.into_owned()),
             // A health check must respond promptly instead of waiting to confirm that there is no
             // leader.
-            "linearizable_read" if self.replica().is_ok() && !self.has_leader() => {
+            Check::LinearizableRead if self.replica().is_ok() && !self.has_leader() => {
                 Some("etcdserver: no leader".to_owned())
             }
-            "linearizable_read" => {
+            Check::LinearizableRead => {
                 self.catch_up().await.err().map(|status| status.text.into_owned())
             }
-            "non_learner" => {
+            Check::NonLearner => {
                 let is_voter =
                     self.replica().is_ok_and(|replica| replica.raft().members().is_voter(self.me));
-                (!is_voter).then(|| "not supported for learner".to_owned())
+                if is_voter { None } else { Some("not supported for learner".to_owned()) }
             }
             // A server that finds corrupted data stops, so one that responds has found none.
-            _ => None,
+            Check::DataCorruption => None,
         }
     }
 }

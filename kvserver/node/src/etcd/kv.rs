@@ -1,9 +1,9 @@
 //! etcd's KV service: reads, writes, transactions and compaction. Each method converts its request
 //! to an operation of the store, executes it, and converts the answer back.
 
-use crate::access::session::has_ranges;
+use crate::access::session::needs_range_permit;
 use crate::etcd::context::ServerContext;
-use crate::etcd::convert::{ToOperation, pair, read};
+use crate::etcd::convert::{ToOperation, pair_message, parse_range};
 use crate::etcd::encoded::Output;
 use crate::etcd::exchange::{ResponseStream, run_cancellable};
 use crate::etcd::messages::{
@@ -36,9 +36,10 @@ impl ServerContext {
         work: impl Future<Output = Result<Answer, Status>> + Unpin,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let _permit = if is_scan { self.connection.ranges.acquire().await.ok() } else { None };
+        let _permit =
+            if is_scan { self.connection.range_permits.acquire().await.ok() } else { None };
         let answer = run_cancellable(responses, work).await?;
-        Output::new(self, responses).answer(answer).await
+        Output::new(self, responses).send_answer(answer).await
     }
 
     pub(crate) async fn range(
@@ -48,7 +49,8 @@ impl ServerContext {
     ) -> Result<(), Status> {
         let consistency = if range.serializable { Consistency::Stale } else { Consistency::Strong };
         let is_scan = !range.range_end.is_empty();
-        self.respond(is_scan, pin!(self.read_keys(read(range)?, consistency)), responses).await
+        self.respond(is_scan, pin!(self.read_keys(parse_range(range)?, consistency)), responses)
+            .await
     }
 
     pub(crate) async fn put(&self, put: &PutRequest) -> Result<PutResponse, Status> {
@@ -64,7 +66,7 @@ impl ServerContext {
             }
             answer => answer?,
         };
-        let prev_kv = if let Done::Put(old) = answer.done { old.map(pair) } else { None };
+        let prev_kv = if let Done::Put(old) = answer.done { old.map(pair_message) } else { None };
         Ok(PutResponse { header: self.header(answer.revision), prev_kv })
     }
 
@@ -74,8 +76,12 @@ impl ServerContext {
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
         let operation = delete.operation()?;
-        self.respond(has_ranges(&operation), pin!(self.execute_operation(operation)), responses)
-            .await
+        self.respond(
+            needs_range_permit(&operation),
+            pin!(self.execute_operation(operation)),
+            responses,
+        )
+        .await
     }
 
     pub(crate) async fn transact(
@@ -88,8 +94,12 @@ impl ServerContext {
             let is_scan = true;
             return self.respond(is_scan, Box::pin(self.read_locally(operation)), responses).await;
         }
-        self.respond(has_ranges(&operation), pin!(self.execute_operation(operation)), responses)
-            .await
+        self.respond(
+            needs_range_permit(&operation),
+            pin!(self.execute_operation(operation)),
+            responses,
+        )
+        .await
     }
 
     /// Executes a read-only transaction on this server's copy of the store, which may be stale.

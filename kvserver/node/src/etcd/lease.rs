@@ -1,5 +1,5 @@
 //! etcd's Lease service. A lease has a time to live (TTL). Unless a client renews it in time, it
-//! expires, and the keys that are attached to it are deleted. Lease ID 0 means that none is given.
+//! expires, and the keys that are attached to it are deleted.
 
 #![allow(non_snake_case, reason = "field names follow the protocol")]
 
@@ -31,28 +31,31 @@ const MIN_TTL_SECONDS: i64 = 2;
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 /// The maximum number of pending renewals that are confirmed together.
 const MAX_RENEWAL_BATCH: usize = 1_000;
+/// The lease ID in a request that names no lease.
+pub(super) const NO_LEASE: LeaseId = 0;
 
 impl ServerContext {
-    /// Grants a lease, choosing an ID if none is given. Returns the ID and the time to live in
-    /// seconds.
+    /// Grants a lease, choosing an ID if `requested_id` is [`NO_LEASE`]. Returns the ID and the
+    /// time to live in seconds.
     pub(crate) async fn create_lease(
         &self,
-        lease: LeaseId,
+        requested_id: LeaseId,
         seconds: i64,
     ) -> Result<(LeaseId, i64), Status> {
         let seconds = seconds.max(MIN_TTL_SECONDS);
         loop {
             // Use the given ID, or draw a positive one. Draw again if that one is taken.
-            let id = if lease == 0 {
+            let id = if requested_id == NO_LEASE {
                 (i64::from_le_bytes(random_bytes()) & i64::MAX).max(1)
             } else {
-                lease
+                requested_id
             };
             let result =
                 self.session.clone().execute(context(), Command::grant(id, seconds)).await?;
             match result {
-                Err(CommandError::LeaseExists) if lease == 0 => {}
-                result => return Ok(result.map(|_| (id, seconds))?),
+                Err(CommandError::LeaseExists) if requested_id == NO_LEASE => {}
+                Err(error) => return Err(error.into()),
+                Ok(_) => return Ok((id, seconds)),
             }
         }
     }
@@ -86,14 +89,16 @@ impl ServerContext {
             let remaining = self.session.clone().remaining(context(), request.ID).await?;
             let has_keys = request.keys && remaining.is_some();
             let keys = if has_keys { self.attached_keys(request.ID).await? } else { Vec::new() };
-            // etcd reports a lease that does not exist with a TTL of -1.
-            Ok((remaining.unwrap_or((-1, 0)), keys))
+            Ok((remaining, keys))
         });
-        let ((TTL, grantedTTL), keys) = run_cancellable(responses, read).await?;
+        let (remaining, keys) = run_cancellable(responses, read).await?;
 
-        let (header, ID) = (self.current_header(), request.ID);
-        let head = LeaseTimeToLiveResponse { header, ID, TTL, grantedTTL, keys: Vec::new() };
-        Output::new(self, responses).list(&head, keys).await
+        // etcd reports a lease that does not exist with a TTL of -1.
+        let (TTL, grantedTTL) = remaining.unwrap_or((-1, 0));
+        let header = self.current_header();
+        let head =
+            LeaseTimeToLiveResponse { header, ID: request.ID, TTL, grantedTTL, keys: Vec::new() };
+        Output::new(self, responses).send_list(&head, keys).await
     }
 
     /// Returns the keys that are attached to a lease.
@@ -105,7 +110,7 @@ impl ServerContext {
         let server = self.session.node.router.store()?;
         let count = || server.with_store(|store| store.key_count_of(lease));
         let mut permit = None;
-        server.replica.pacer.collect(count() >= LARGE_RESULT, &mut permit).await;
+        server.replica.pacer.next_turn_to_collect(count() >= LARGE_RESULT, &mut permit).await;
 
         self.authorize(Requirement::Leases(Access::Read, &[lease])).await?;
         server.check_result_size(count() * size_of::<AttachedKey>())?;
@@ -125,7 +130,7 @@ impl ServerContext {
         let leases = run_cancellable(responses, read).await?;
         let leases = leases.into_iter().map(|(ID, _)| LeaseStatus { ID }).collect();
         let head = LeaseLeasesResponse { header: self.current_header(), leases: Vec::new() };
-        Output::new(self, responses).list(&head, leases).await
+        Output::new(self, responses).send_list(&head, leases).await
     }
 }
 
@@ -166,11 +171,11 @@ pub(crate) async fn keep_alive(
     while let Some(LeaseKeepAliveRequest { ID }) = requests.next().await? {
         // Add the renewals that have already arrived, so that one confirmation serves them all.
         let mut leases = vec![ID];
-        let mut error = None;
-        while leases.len() < MAX_RENEWAL_BATCH && error.is_none() {
+        let mut read_error = None;
+        while leases.len() < MAX_RENEWAL_BATCH && read_error.is_none() {
             match requests.next().now_or_never() {
                 Some(Ok(Some(LeaseKeepAliveRequest { ID }))) => leases.push(ID),
-                Some(Err(status)) => error = Some(status),
+                Some(Err(status)) => read_error = Some(status),
                 Some(Ok(None)) | None => break,
             }
         }
@@ -178,8 +183,8 @@ pub(crate) async fn keep_alive(
         // Read the header before the renewal: the lease still exists at this revision, so it can
         // only expire at a later one.
         let header = ctx.current_header();
-        let seconds = ctx.session.clone().renew(context(), leases.clone()).await;
-        let seconds = seconds.map_err(|error| match error {
+        let renewal = ctx.session.clone().renew(context(), leases.clone()).await;
+        let seconds = renewal.map_err(|error| match error {
             NodeError::NoLeader => Status::no_leader(),
             error => error.into(),
         })?;
@@ -187,7 +192,7 @@ pub(crate) async fn keep_alive(
         let to_response = |(ID, TTL)| LeaseKeepAliveResponse { header: header.clone(), ID, TTL };
         responses.send_all(leases.into_iter().zip(seconds).map(to_response).collect()).await?;
         // The renewals before an unreadable message still count.
-        if let Some(error) = error {
+        if let Some(error) = read_error {
             return Err(error);
         }
     }

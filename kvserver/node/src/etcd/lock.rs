@@ -9,8 +9,9 @@
 //! loses the lock.
 
 use crate::etcd::context::ServerContext;
-use crate::etcd::convert::pair;
+use crate::etcd::convert::pair_message;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
+use crate::etcd::lease::NO_LEASE;
 use crate::etcd::messages::{
     CampaignRequest, CampaignResponse, KeyValue, LeaderKey, LeaderRequest, LeaderResponse,
     LockRequest, LockResponse, ProclaimRequest, ProclaimResponse, ResignRequest, ResignResponse,
@@ -114,8 +115,8 @@ impl ServerContext {
         mut lease: LeaseId,
         value: &Bytes,
     ) -> Result<QueuePosition, Status> {
-        if lease == 0 {
-            (lease, _) = self.create_lease(0, LEASE_SECONDS).await?;
+        if lease == NO_LEASE {
+            (lease, _) = self.create_lease(NO_LEASE, LEASE_SECONDS).await?;
         }
         let suffix = format!("/{}", kv_cluster::json::format_lease_id(lease));
         let key = Bytes::from([name, suffix.as_bytes()].concat());
@@ -142,19 +143,21 @@ impl ServerContext {
     }
 
     /// Waits until this position reaches the front of the queue.
-    async fn wait_for(&self, name: &[u8], position: &mut QueuePosition) -> Result<(), Status> {
+    async fn wait_for_front(
+        &self,
+        name: &[u8],
+        position: &mut QueuePosition,
+    ) -> Result<(), Status> {
         loop {
             let (revision, holder) = self.read_holder(name).await?;
             // A newer key can be at the front only if this position's key has been deleted.
-            let holder = holder
-                .filter(|holder| holder.created <= position.created)
-                .ok_or_else(expired_error)?;
+            let holder = match holder {
+                Some(holder) if holder.created <= position.created => holder,
+                _ => return Err(expired_error()),
+            };
             if *holder.key == *position.key {
-                return if holder.created == position.created {
-                    Ok(())
-                } else {
-                    Err(expired_error())
-                };
+                let is_same_position = holder.created == position.created;
+                return if is_same_position { Ok(()) } else { Err(expired_error()) };
             }
 
             // Wait until the holder's key changes.
@@ -179,7 +182,7 @@ impl ServerContext {
 
     pub(crate) async fn lock(&self, lock: &LockRequest) -> Result<LockResponse, Status> {
         let mut position = self.enqueue(&lock.name, lock.lease, &Bytes::new()).await?;
-        self.wait_for(&lock.name, &mut position).await?;
+        self.wait_for_front(&lock.name, &mut position).await?;
         position.delete_on_drop = false;
         Ok(LockResponse { header: self.current_header(), key: position.key.clone() })
     }
@@ -203,12 +206,13 @@ impl ServerContext {
             lease: position.lease,
         };
 
-        if !position.delete_on_drop {
-            // The key already existed, so `enqueue` has not stored the value.
+        // `enqueue` stores the value only in a key that it creates, so update an existing one.
+        let is_new_key = position.delete_on_drop;
+        if !is_new_key {
             self.update_candidate(&leader, &value).await?;
         }
 
-        self.wait_for(&leader.name, &mut position).await?;
+        self.wait_for_front(&leader.name, &mut position).await?;
         position.delete_on_drop = false;
         Ok(CampaignResponse { header: self.current_header(), leader: Some(leader) })
     }
@@ -254,7 +258,7 @@ impl ServerContext {
 
     pub(crate) async fn leader(&self, election: &LeaderRequest) -> Result<LeaderResponse, Status> {
         let (revision, leader) = self.read_holder(&election.name).await?;
-        let kv = leader.map(pair).ok_or_else(no_leader_error)?;
+        let kv = leader.map(pair_message).ok_or_else(no_leader_error)?;
         Ok(LeaderResponse { header: self.header(revision), kv: Some(kv) })
     }
 
@@ -268,7 +272,7 @@ impl ServerContext {
         let mut last_sent: Option<KeyValue> = None;
         loop {
             let (revision, leader) = self.read_holder(&name).await?;
-            let leader = leader.map(pair);
+            let leader = leader.map(pair_message);
             if leader.is_some() && leader != last_sent {
                 responses
                     .send(LeaderResponse { header: self.header(revision), kv: leader.clone() })

@@ -92,7 +92,7 @@ impl ServerContext {
 
     /// Returns the hash that etcd computes for the same history, so that it can verify a migration.
     pub(crate) async fn hash_kv(&self, request: &HashKVRequest) -> Result<HashKVResponse, Status> {
-        let (_permit, history) = self.history().await?;
+        let (_permit, history) = self.collect_history().await?;
         let last_revision = history.head.revision;
         let compacted = history.head.compacted;
         let revision = if request.revision > 0 { request.revision } else { last_revision };
@@ -109,6 +109,7 @@ impl ServerContext {
             }
         };
         let hash = off_thread(work).await??;
+        // etcd reports -1 if nothing has been compacted.
         let compact_revision = if compacted > 0 { compacted } else { -1 };
         Ok(HashKVResponse { header: self.header(last_revision), hash, compact_revision })
     }

@@ -13,15 +13,22 @@ use crate::etcd::status::{Code, Status};
 use crate::membership::announcements::{AddedMember, Announcements, MovedMember, address_of};
 use crate::requests::metadata::Metadata;
 use kv_cluster::protocol::{self, NodeError, NodeRpc};
+use kv_store::Revision;
 use labrpc::context;
 use raftlab_types::Server;
+
+/// The revision in the header of a list of members, which is independent of the keys.
+const NO_REVISION: Revision = 0;
 
 fn not_found() -> Status {
     Status::new(Code::NotFound, "etcdserver: member not found")
 }
 
 pub(crate) fn member_id(id: u64) -> Result<Server, Status> {
-    u8::try_from(id).ok().filter(|id| *id > 0).map(Server).ok_or_else(not_found)
+    match u8::try_from(id) {
+        Ok(id) if id > 0 => Ok(Server(id)),
+        _ => Err(not_found()),
+    }
 }
 
 /// Checks that URLs are valid, and that no member other than `owner` has one of them.
@@ -37,11 +44,12 @@ fn check_urls(
     };
 
     for address in addresses {
-        let owners = running_members
+        let is_in_use = running_members
             .iter()
-            .filter(|member| member.address == address)
-            .map(|member| member.server);
-        if owners.chain(announcements.added_at(address)).any(|server| Some(server) != owner) {
+            .any(|member| member.address == address && Some(member.server) != owner);
+        let is_announced =
+            announcements.added_at(address).is_some_and(|server| Some(server) != owner);
+        if is_in_use || is_announced {
             return Err(Status::new(
                 Code::FailedPrecondition,
                 "etcdserver: Peer URLs already exists",
@@ -66,7 +74,7 @@ impl ServerContext {
         added.retain(|server, _| running_members.iter().all(|member| member.server != *server));
 
         // List the running members with any URLs that were announced for them, and then the others.
-        let running_members = running_members.into_iter().map(|member| Member {
+        let started = running_members.into_iter().map(|member| Member {
             ID: member.server.0.into(),
             name: member.server.to_string(),
             peerURLs: match moved.get(&member.server) {
@@ -77,16 +85,19 @@ impl ServerContext {
             isLearner: !member.votes,
         });
         let mut members: Vec<Member> =
-            running_members.chain(added.into_iter().map(unstarted_member)).collect();
+            started.chain(added.into_iter().map(unstarted_member)).collect();
         members.sort_by_key(|member| member.ID);
-        Ok(MembersResponse { header: self.header(0), members })
+        Ok(MembersResponse { header: self.header(NO_REVISION), members })
     }
 
     /// Returns the members after a change, or none if this server cannot confirm that they are
     /// current.
     async fn members_after_change(&self) -> MembersResponse {
         let response = self.list_members(&MemberListRequest { linearizable: true }).await;
-        response.unwrap_or_else(|_| MembersResponse { header: self.header(0), members: Vec::new() })
+        response.unwrap_or_else(|_| MembersResponse {
+            header: self.header(NO_REVISION),
+            members: Vec::new(),
+        })
     }
 
     /// Returns the members that have started, and the announcements, including all completed

@@ -86,10 +86,11 @@ pub(crate) async fn handle_call(
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    let mut guard = ctx.methods.get(call.method).map(|metrics| {
+    let mut guard = None;
+    if let Some(metrics) = ctx.method_metrics.get(call.method) {
         metrics.started.inc();
-        CallMetricsGuard { metrics, code: Some(Code::Canceled) }
-    });
+        guard = Some(CallMetricsGuard { metrics, code: Some(Code::Canceled) });
+    }
     let span = tracing::debug_span!("request", method = call.method);
     let result = pin!(dispatch_with_limits(ctx, call, requests, responses)).instrument(span).await;
     if let Some(guard) = &mut guard {
@@ -109,16 +110,11 @@ async fn dispatch_with_limits(
         return Err(Status::no_leader());
     }
 
-    // Changes of membership and leadership must not stop halfway.
-    let timeout = match call.timeout {
-        Some(_) if call.method.starts_with("etcdserverpb.Cluster/") => None,
-        Some(_) if call.method.ends_with("/MoveLeader") => None,
-        timeout => timeout,
-    };
+    let time_limit = if ignores_deadline(call.method) { None } else { call.timeout };
     let deadline = async {
-        match timeout {
+        match time_limit {
             Some(Duration::ZERO) => {}
-            Some(timeout) => sleep(timeout).await,
+            Some(duration) => sleep(duration).await,
             None => pending().await,
         }
     };
@@ -136,6 +132,12 @@ async fn dispatch_with_limits(
     }
 }
 
+/// Whether a method runs past its caller's deadline. Changes of membership and leadership must not
+/// stop halfway.
+fn ignores_deadline(method: &str) -> bool {
+    method.starts_with("etcdserverpb.Cluster/") || method.ends_with("/MoveLeader")
+}
+
 /// Completes when the caller of a stream should move to another server.
 async fn stream_interrupted(ctx: &ServerContext, call: &Call<'_>) -> Status {
     let leader_loss = async {
@@ -147,8 +149,9 @@ async fn stream_interrupted(ctx: &ServerContext, call: &Call<'_>) -> Status {
 
     // End the stream if the caller loses its identity. The check needs no waker, because it is
     // polled whenever the stream wakes up, before the stream sends or handles anything.
-    let has_changed = ctx.session.watch_identity();
-    let identity_change = poll_fn(|_| if has_changed() { Poll::Ready(()) } else { Poll::Pending });
+    let has_lost_identity = ctx.session.identity_loss_check();
+    let identity_change =
+        poll_fn(|_| if has_lost_identity() { Poll::Ready(()) } else { Poll::Pending });
 
     tokio::select! {
         // etcd's clients then log in with the password that they have, and resume the stream.
@@ -184,7 +187,7 @@ async fn wait_for_leader_id<M: Machine>(
 
 /// Returns what a method requires regardless of its request. Permissions for keys and leases are
 /// checked later.
-fn requirement(
+fn method_requirement(
     service: &str,
     method: &str,
     lacks_certificate: bool,
@@ -216,11 +219,11 @@ fn audited_action(method: &str) -> Option<&'static str> {
 /// Runs one of the frequent methods, or passes the call on to [`dispatch_others`].
 async fn dispatch(
     ctx: &ServerContext,
-    method: &str,
+    full_name: &str,
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    match method.split_once('/').unwrap_or_default() {
+    match full_name.split_once('/').unwrap_or_default() {
         ("etcdserverpb.KV", "Range") => {
             ctx.range(&requests.single_message().await?, responses).await
         }
@@ -235,19 +238,20 @@ async fn dispatch(
         }
         // Boxed, because every call would otherwise be as large as the largest one, and is copied
         // several times.
-        _ => Box::pin(dispatch_others(ctx, method, requests, responses)).await,
+        _ => Box::pin(dispatch_others(ctx, full_name, requests, responses)).await,
     }
 }
 
 /// Checks what a method requires of its caller, and runs it.
 async fn dispatch_others(
     ctx: &ServerContext,
-    method: &str,
+    full_name: &str,
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    let (service, method) = method.split_once('/').unwrap_or_default();
-    if let Some(requirement) = requirement(service, method, ctx.session.lacks_certificate()) {
+    let (service, method) = full_name.split_once('/').unwrap_or_default();
+    if let Some(requirement) = method_requirement(service, method, ctx.session.lacks_certificate())
+    {
         let caller = ctx.session.authorize(requirement).await.map_err(|error| match error {
             // Clients log in again when they see this error.
             NodeError::Auth(AuthError::InvalidToken) => error.into(),

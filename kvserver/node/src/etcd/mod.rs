@@ -74,12 +74,14 @@ pub(crate) struct EtcdServer(Rc<Shared>);
 impl EtcdServer {
     /// Creates the service for server `me` of this cluster.
     pub(crate) fn new(metrics: &Metrics, cluster: &str, me: Server) -> Self {
-        let cluster = xxh3_64(cluster.as_bytes());
-        let methods = methods::metrics(&metrics.etcd);
-        let scans = Semaphore::new(MAX_SCANS);
-        let upload_bytes = Rc::default();
-        let is_stopping = Sender::new(false);
-        EtcdServer(Rc::new(Shared { methods, cluster, me, scans, upload_bytes, is_stopping }))
+        EtcdServer(Rc::new(Shared {
+            cluster_id: xxh3_64(cluster.as_bytes()),
+            me,
+            method_metrics: methods::metrics(&metrics.etcd),
+            scan_permits: Semaphore::new(MAX_SCANS),
+            upload_bytes: Rc::default(),
+            is_stopping: Sender::new(false),
+        }))
     }
 
     /// Makes every connection end once its unary calls have been answered. Streams end with an
@@ -103,16 +105,20 @@ impl EtcdServer {
             let mut rest = (&mut stream).take((PREFACE.len() - prefix.len()) as u64);
             let length = tokio::select! {
                 length = rest.read_buf(&mut prefix) => length?,
-                () = self.0.wait_for_shutdown().then(|()| sleep(FIRST_REQUEST_TIMEOUT)) => 0,
+                () = self.0.wait_for_shutdown().then(|()| sleep(FIRST_REQUEST_TIMEOUT)) => {
+                    return Ok(());
+                }
             };
             if length == 0 {
+                // The client has closed the connection.
                 return Ok(());
             }
         }
 
-        let ranges = Semaphore::new(MAX_RANGES);
-        let senders = Semaphore::new(MAX_SENDERS).into();
-        let connection = Rc::new(ConnectionLimits { ranges, senders });
+        let connection = Rc::new(ConnectionLimits {
+            range_permits: Semaphore::new(MAX_RANGES),
+            send_permits: Semaphore::new(MAX_SENDERS).into(),
+        });
         let ctx = ServerContext { session, shared: self.0, connection };
         let stream = PrefixedStream::new(prefix, stream);
         if stream.prefix == PREFACE {
@@ -133,7 +139,8 @@ struct PrefixedStream<S> {
 
 impl<S> PrefixedStream<S> {
     fn new(prefix: Vec<u8>, stream: S) -> Self {
-        PrefixedStream { repair: (prefix == PREFACE).then(Default::default), prefix, stream }
+        let repair = if prefix == PREFACE { Some(AuthorityRepair::default()) } else { None };
+        PrefixedStream { prefix, stream, repair }
     }
 }
 

@@ -60,6 +60,8 @@ const MAX_FRAGMENT_BYTES: usize = 2 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 /// The ID in a response that belongs to no particular watch.
 const NO_WATCH: i64 = -1;
+/// The ID in a request that leaves the choice of the ID to the server.
+const ANY_ID: i64 = 0;
 // The filters that a watch can ask for.
 const NO_PUT: i32 = 0;
 const NO_DELETE: i32 = 1;
@@ -77,6 +79,13 @@ struct QueuedResponse {
     _room: Option<Room>,
 }
 
+/// The size of the events in one response.
+struct PartSize {
+    count: usize,
+    /// Their encoded length in bytes.
+    length: usize,
+}
+
 /// The memory that a response counts for until it has been written.
 struct Room {
     _in_stream: OwnedSemaphorePermit,
@@ -84,7 +93,7 @@ struct Room {
 }
 
 /// A request to a group's task, which handles it between two revisions.
-enum Request {
+enum GroupRequest {
     /// Asks for the revision up to which all events have been sent.
     Progress(oneshot::Sender<Revision>),
     /// Adds a watch if the group is about to send this revision. Drops the channel otherwise.
@@ -96,7 +105,7 @@ struct Group {
     /// The encoded request and caller that they have in common.
     key: Vec<u8>,
     ids: Rc<RefCell<BTreeSet<i64>>>,
-    requests: mpsc::UnboundedSender<Request>,
+    requests: mpsc::UnboundedSender<GroupRequest>,
     task: AbortHandle,
 }
 
@@ -183,7 +192,9 @@ impl QueuedResponse {
             && self.events.len() <= STEP
             && lengths.sum::<usize>() <= MAX_RESPONSE_BYTES;
         if is_shared {
-            output.events_for_all(&self.head, &self.events, self.with_previous, &self.ids).await?;
+            output
+                .write_events_for_all(&self.head, &self.events, self.with_previous, &self.ids)
+                .await?;
         } else {
             for index in 0..self.ids.len() {
                 self.head.watch_id = self.ids[index];
@@ -206,7 +217,7 @@ impl QueuedResponse {
     ) -> Result<(), Status> {
         let mut rest = &self.events[..];
         loop {
-            let (count, length) = self.measure(rest, &ctx.replica()?.pacer).await;
+            let PartSize { count, length } = self.measure(rest, &ctx.replica()?.pacer).await;
             let part = &rest[..count];
             rest = &rest[count..];
 
@@ -215,15 +226,15 @@ impl QueuedResponse {
                 (Some(last), Some(next)) => last.revision() == next.revision(),
                 _ => false,
             };
-            output.events(&self.head, part, length, self.with_previous).await?;
+            output.write_events(&self.head, part, length, self.with_previous).await?;
             if rest.is_empty() {
                 return Ok(());
             }
         }
     }
 
-    /// Returns how many of these events belong in the next response, and their length.
-    async fn measure(&self, events: &[Event], pacer: &Pacer) -> (usize, usize) {
+    /// Determines how many of these events belong in the next response.
+    async fn measure(&self, events: &[Event], pacer: &Pacer) -> PartSize {
         let mut length = 0;
         let mut last_revision = 0;
         for (count, event) in events.iter().enumerate() {
@@ -232,17 +243,17 @@ impl QueuedResponse {
             let ends_fragment =
                 self.accepts_fragments && count > 0 && length + added > MAX_FRAGMENT_BYTES;
             if is_full || ends_fragment {
-                return (count, length);
+                return PartSize { count, length };
             }
             length += added;
             last_revision = event.revision();
 
             // Let other tasks run after the first step, and then at longer intervals.
             if count % LARGE_RESULT == STEP {
-                pacer.turn().await;
+                pacer.next_turn().await;
             }
         }
-        (events.len(), length)
+        PartSize { count: events.len(), length }
     }
 }
 
@@ -287,21 +298,21 @@ impl Stream<'_> {
     async fn last_sent_revision(&self) -> Result<Revision, Status> {
         // Prepare a question for each watch's group. The iterator sends it only when it is
         // advanced.
-        let mut revisions = self.watches.values().map(|Watch { group, .. }| {
+        let mut replies = self.watches.values().map(|Watch { group, .. }| {
             let (requester, receiver) = oneshot::channel();
             // Sending fails if the watch has ended.
-            let _ = group.requests.send(Request::Progress(requester));
+            let _ = group.requests.send(GroupRequest::Progress(requester));
             receiver
         });
 
         // Ask in batches, because waking all groups at once would make Raft's task wait behind
         // them. Groups that have ended do not answer.
-        let mut last = Revision::MAX;
-        while revisions.len() > 0 {
-            let batch = join_all(revisions.by_ref().take(FIRST_STEP)).await;
-            last = batch.into_iter().flatten().fold(last, Revision::min);
+        let mut lowest = Revision::MAX;
+        while replies.len() > 0 {
+            let batch = join_all(replies.by_ref().take(FIRST_STEP)).await;
+            lowest = batch.into_iter().flatten().fold(lowest, Revision::min);
         }
-        Ok(last.min(self.ctx.with_store(Store::revision)?))
+        Ok(lowest.min(self.ctx.with_store(Store::revision)?))
     }
 
     /// Starts a watch and confirms it, or tells the caller why it is refused.
@@ -318,8 +329,7 @@ impl Stream<'_> {
 
         // An empty key stands for the lowest possible key, as in etcd.
         let start_key = if create.key.is_empty() { &[0][..] } else { &create.key };
-        let end = &create.range_end[..];
-        let keys = convert::keys(start_key, end);
+        let keys = convert::parse_keys(start_key, &create.range_end);
 
         // Check the caller's permission, and then the request.
         let checked = match self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await
@@ -333,16 +343,7 @@ impl Stream<'_> {
             }
             // A denial needs the leader's confirmation. Only this watch fails.
             Err(error) => Err(denial_reason(error)),
-            Ok(_) if create.start_revision < 0 => {
-                Err(Status::from(CommandError::Compacted(0)).text.into_owned())
-            }
-            Ok(_) if !end.is_empty() && end != [0] && start_key >= end => {
-                Err("mvcc: watcher range is empty".to_owned())
-            }
-            Ok(_) if create.watch_id != 0 && self.watches.contains_key(&create.watch_id) => {
-                Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned())
-            }
-            Ok(caller) => Ok(caller),
+            Ok(caller) => self.check_request(&create, start_key).map(|()| caller),
         };
         let caller = match checked {
             Ok(caller) => caller,
@@ -358,7 +359,7 @@ impl Stream<'_> {
             }
         };
 
-        let id = if create.watch_id == 0 { self.assign_id() } else { create.watch_id };
+        let id = if create.watch_id == ANY_ID { self.assign_id() } else { create.watch_id };
 
         // Confirm the watch before it joins a group, so that the confirmation precedes its events.
         self.send(WatchResponse {
@@ -372,10 +373,26 @@ impl Stream<'_> {
         // Clear the fields in which the watches of a group may differ, and find a group.
         let from =
             if create.start_revision > 0 { create.start_revision } else { last_revision + 1 };
-        let create = WatchCreateRequest { watch_id: 0, start_revision: 0, ..create };
+        let create = WatchCreateRequest { watch_id: ANY_ID, start_revision: 0, ..create };
         let group = self.join(id, create, keys, caller, from).await;
         let _counted = Counted::new(&metrics(self.ctx).watchers, 1);
         self.watches.insert(id, Watch { group, _counted });
+        Ok(())
+    }
+
+    /// Checks the revision, range and ID of a new watch. The error is the reason for cancelling it.
+    fn check_request(&self, create: &WatchCreateRequest, start_key: &[u8]) -> Result<(), String> {
+        if create.start_revision < 0 {
+            return Err(Status::from(CommandError::Compacted(0)).text.into_owned());
+        }
+        // An empty end selects a single key, and `\0` selects all keys from the start onwards.
+        let end = &create.range_end[..];
+        if !end.is_empty() && end != [0] && start_key >= end {
+            return Err("mvcc: watcher range is empty".to_owned());
+        }
+        if create.watch_id != ANY_ID && self.watches.contains_key(&create.watch_id) {
+            return Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
+        }
         Ok(())
     }
 
@@ -403,7 +420,7 @@ impl Stream<'_> {
         let group_key = [labrpc::encode(&caller), create.encode_to_vec()].concat();
         if let Some(group) = self.groups.get(&group_key) {
             let (ack, response) = oneshot::channel();
-            if group.requests.send(Request::Join { id, from, ack }).is_ok()
+            if group.requests.send(GroupRequest::Join { id, from, ack }).is_ok()
                 && response.await.is_ok()
             {
                 return group.clone();
@@ -469,7 +486,7 @@ struct RunningGroup {
 
 impl RunningGroup {
     /// Forwards events, answers the stream's requests, and sends progress notifications while idle.
-    async fn run(self, mut watcher: Watcher, mut requests: mpsc::UnboundedReceiver<Request>) {
+    async fn run(self, mut watcher: Watcher, mut requests: mpsc::UnboundedReceiver<GroupRequest>) {
         // The server has been removed from the cluster, and will close the connection.
         let Ok(replica) = self.ctx.replica().cloned() else { return };
         let mut idle_until = Instant::now() + PROGRESS_INTERVAL;
@@ -486,15 +503,9 @@ impl RunningGroup {
                         idle_until = Instant::now() + PROGRESS_INTERVAL;
                     }
                 }
-                // Responding fails if the stream has ended.
-                Some(request) = requests.recv() => match (request, watcher.next_revision(&replica)) {
-                    (Request::Progress(requester), next) => _ = requester.send(next - 1),
-                    (Request::Join { id, from, ack }, next) if from == next => {
-                        self.ids.borrow_mut().insert(id);
-                        let _ = ack.send(());
-                    }
-                    (Request::Join { .. }, _) => {}
-                },
+                Some(request) = requests.recv() => {
+                    self.handle_request(request, watcher.next_revision(&replica));
+                }
                 // The block keeps the timer from being created when it is not needed.
                 () = async move { sleep_until(idle_until).await }, if self.create.progress_notify => {
                     let revision = self.ctx.with_store(Store::revision).unwrap_or_default();
@@ -504,6 +515,22 @@ impl RunningGroup {
                     idle_until = Instant::now() + PROGRESS_INTERVAL;
                 }
             }
+        }
+    }
+
+    /// Answers a request of the stream. The group has queued all events before `next_revision`.
+    fn handle_request(&self, request: GroupRequest, next_revision: Revision) {
+        // Responding fails if the stream has ended.
+        match request {
+            GroupRequest::Progress(requester) => {
+                let _ = requester.send(next_revision - 1);
+            }
+            GroupRequest::Join { id, from, ack } if from == next_revision => {
+                self.ids.borrow_mut().insert(id);
+                let _ = ack.send(());
+            }
+            // Dropping `ack` refuses the watch.
+            GroupRequest::Join { .. } => {}
         }
     }
 
@@ -547,7 +574,7 @@ impl RunningGroup {
             head: WatchResponse { header: self.ctx.current_header(), ..WatchResponse::default() },
             _room: Some(Room {
                 _in_stream: room,
-                _in_server: replica.pacer.unsent::<Event>(events.len()),
+                _in_server: replica.pacer.count_as_unsent::<Event>(events.len()),
             }),
             events,
             ids: Vec::new(),

@@ -34,12 +34,12 @@ use crate::requests::engine::{Backend, Engine};
 use crate::requests::lab_hooks::NodeHooks;
 use crate::requests::node_machine::{Epoch, NodeMachine};
 use crate::requests::router::Router;
-use crate::requests::snapshots::{RaftInterceptor, Snapshotter, has_no_file};
+use crate::requests::snapshots::{RaftInterceptor, Snapshotter};
 use crate::requests::store_server::StoreServer;
 use crate::settings::{Service, Settings};
-use crate::storage::disk_machine::NextSnapshot;
-use crate::storage::origin;
-use crate::storage::replay::NodeStore;
+use crate::storage::disk_machine::{LoadedSnapshot, NextSnapshot, has_no_file};
+use crate::storage::origin::{self, Start};
+use crate::storage::replay::RaftStorage;
 use kv_cluster::Tls;
 use kv_cluster::handshake::{Purpose, ServerIdentity};
 use kv_cluster::protocol::NodeRpc;
@@ -62,10 +62,10 @@ pub(super) fn assemble(
     opened: OpenedState,
     host: Rc<dyn Host>,
 ) -> Result<(Acceptor, Rc<Peers>), StartError> {
-    let OpenedState { wal, address_book, store, snapshot, last_index } = opened;
+    let OpenedState { wal, address_book, storage, snapshot, last_index } = opened;
     let admission = open_admission(&settings, address_book, &wal, last_index, &*host)?;
-    let meter = store.meter.clone();
-    let migration_index = store.migration_index.clone();
+    let meter = storage.meter.clone();
+    let migration_index = storage.migration_index.clone();
 
     // Start Raft and the service on top of it.
     let dialer = Dialer {
@@ -77,11 +77,13 @@ pub(super) fn assemble(
     };
 
     // If the log was replayed at startup, Raft starts from a snapshot that has no file yet.
-    let fileless_snapshot =
-        snapshot.as_ref().map(|(snap, _)| snap).filter(|snap| has_no_file(&snap.data)).cloned();
+    let fileless_snapshot = match &snapshot {
+        Some(LoadedSnapshot { snap, .. }) if has_no_file(&snap.data) => Some(snap.clone()),
+        _ => None,
+    };
     let next_snapshot = NextSnapshot::new(wal.snapshots(), snapshot);
     let capacity = Rc::new(Capacity::new(&settings, wal.clone(), meter.metrics.clone()));
-    let backend = start_backend(&dialer, host.clone(), store, next_snapshot.clone(), &capacity)?;
+    let backend = start_backend(&dialer, host.clone(), storage, next_snapshot.clone(), &capacity)?;
     let engine = Engine { backend, meter, wal, capacity };
 
     // Let Raft check its own invariants, unless the judge will check a trace, or a lesson breaks
@@ -137,8 +139,8 @@ pub(super) fn assemble(
     }));
 
     start_tasks(&*host, &node, &peers);
-    let raft = RaftInterceptor::new(engine, host.clone(), peers.clone(), next_snapshot);
-    Ok((build_acceptor(host, node, raft), peers))
+    let interceptor = RaftInterceptor::new(engine, host.clone(), peers.clone(), next_snapshot);
+    Ok((build_acceptor(host, node, interceptor), peers))
 }
 
 /// Records this start, and reads what is known about the other servers.
@@ -157,7 +159,7 @@ fn open_admission(
     };
     let earlier_starts = origin::record_start(
         &address_book.dir,
-        (identity.start, identity.drawn),
+        Start { number: identity.start, nonce: identity.drawn },
         wal.first_segment(),
     );
     let history = DiskHistory {
@@ -177,7 +179,7 @@ fn open_admission(
     {
         // A restarted server that knows none of the current members would refuse their
         // certificates. An operator introduces them by listing them in its settings.
-        roster.report(last_index, address_book.new_servers.clone());
+        roster.record_report(last_index, address_book.new_servers.clone());
     }
 
     let profile = Profile {
@@ -195,7 +197,7 @@ fn open_admission(
 fn start_backend(
     dialer: &Dialer<'_>,
     host: Rc<dyn Host>,
-    store: NodeStore,
+    storage: RaftStorage,
     next_snapshot: NextSnapshot,
     capacity: &Rc<Capacity>,
 ) -> Result<Backend, StartError> {
@@ -203,20 +205,28 @@ fn start_backend(
     let me = settings.me;
     let config =
         settings.raft_config(dialer.admission.address_book.initial_members.iter().copied());
-    let meter = store.meter.clone();
-    let store = Box::new(store);
+    let meter = storage.meter.clone();
+    let storage = Box::new(storage);
 
     Ok(match dialer.admission.address_book.service {
         Service::Lab => {
             let connections = dialer.lab_connections();
             let limits = settings.limits();
             let hooks = Box::new(NodeHooks { meter, next_snapshot });
-            Backend::Lab(KvServer::start_from(host, me, connections, config, limits, store, hooks)?)
+            Backend::Lab(KvServer::start_from(
+                host,
+                me,
+                connections,
+                config,
+                limits,
+                storage,
+                hooks,
+            )?)
         }
         Service::Store => {
             let recorder = host.recorder().clone();
             let machine = NodeMachine {
-                store: StoreMachine::default(),
+                inner: StoreMachine::default(),
                 epoch: Epoch::New,
                 meter,
                 next_snapshot,
@@ -231,7 +241,7 @@ fn start_backend(
                 me,
                 connections,
                 config,
-                store,
+                storage,
                 machine,
                 capacity.clone(),
             )?;
@@ -336,7 +346,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     host.spawn(Box::pin(members.clone().watch_tolerance()));
     host.spawn(Box::pin(health.clone().log_problems()));
     host.spawn(Box::pin(health.clone().log_followers()));
-    host.spawn(Box::pin(peers.clone().gossip()));
+    host.spawn(Box::pin(peers.clone().run_gossip()));
     host.spawn(Box::pin(clean_up_request_state(router.clone(), admission.clone())));
 }
 

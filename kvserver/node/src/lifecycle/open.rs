@@ -7,13 +7,13 @@ use crate::peers::address_book::{AddressBook, InitialCluster};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{StoredCluster, read_cluster, require_snapshot};
 use crate::storage::directory::DataDir;
-use crate::storage::disk_machine::DiskMachine;
+use crate::storage::disk_machine::LoadedSnapshot;
 use crate::storage::meter::Meter;
 use crate::storage::origin;
-use crate::storage::replay::{NodeStore, replay_committed};
+use crate::storage::replay::{RaftStorage, replay_committed};
 use crate::storage::stored_backup::remove_backup;
 use kv_http::metrics::Metrics;
-use raft::core::{Index, Saved, Snap};
+use raft::core::{Index, Saved};
 use raft_wal::Wal;
 use std::sync::Arc;
 
@@ -21,9 +21,9 @@ use std::sync::Arc;
 pub struct OpenedState {
     pub(crate) wal: Wal,
     pub(crate) address_book: AddressBook,
-    pub(super) store: NodeStore,
-    /// The snapshot from which Raft starts, and its machine; `None` if there is no snapshot yet.
-    pub(super) snapshot: Option<(Snap, DiskMachine)>,
+    pub(super) storage: RaftStorage,
+    /// The snapshot from which Raft starts; `None` if there is no snapshot yet.
+    pub(super) snapshot: Option<LoadedSnapshot>,
     /// The index of the last log entry.
     pub(super) last_index: Index,
 }
@@ -58,12 +58,14 @@ pub(super) async fn open(
     let stored_cluster = read_cluster(dir)
         .map_err(failed_to("read the cluster information in the data directory"))?;
 
-    let has_cluster = stored_cluster
-        .as_ref()
-        .is_some_and(|cluster| !(is_unused && awaits_join(cluster, settings)));
+    let has_cluster = match &stored_cluster {
+        Some(cluster) if is_unused && awaits_join(cluster, settings) => false,
+        Some(_) => true,
+        None => false,
+    };
 
-    // `initial` is set only if the cluster is learned or created right here.
-    let initial = if has_cluster {
+    // `new_cluster` is set only if the cluster is learned or created right here.
+    let new_cluster = if has_cluster {
         None
     } else if !settings.join.is_empty() {
         let disk = wal.snapshots().disk();
@@ -86,14 +88,15 @@ pub(super) async fn open(
     };
 
     // Apply the committed part of the log.
-    let (store, snapshot) =
+    let (storage, snapshot) =
         replay_committed(wal.clone(), (saved, entries), settings, Meter::new(metrics))
             .map_err(failed_to("read the snapshot and the log"))?;
-    let has_migrated = (1..=wal.committed_at_open()).contains(&store.migration_index.get());
+    let has_migrated =
+        storage.migration_index.get().is_some_and(|index| index <= wal.committed_at_open());
 
     // Determine the service, and switch to the store if the cluster has migrated.
-    let known_service = match (&initial, &stored_cluster) {
-        (Some(initial), _) => Some(initial.service),
+    let known_service = match (&new_cluster, &stored_cluster) {
+        (Some(new_cluster), _) => Some(new_cluster.service),
         (None, Some(stored)) => Some(stored.service),
         (None, None) if has_entries => Some(Service::Lab),
         (None, None) => None,
@@ -101,18 +104,18 @@ pub(super) async fn open(
     let mut service = Service::choose(settings.service, known_service, peer_service);
     if service == Service::Lab && (peer_service == Some(Service::Store) || has_migrated) {
         service = Service::Store;
-        // With `initial`, the address book writes the cluster information below.
-        let stored_cluster = if initial.is_none() { stored_cluster } else { None };
+        // With `new_cluster`, the address book writes the cluster information below.
+        let stored_cluster = if new_cluster.is_none() { stored_cluster } else { None };
         record_migration(dir, stored_cluster)
             .map_err(failed_to("record the migration to the store"))?;
     }
     service.check(settings.service)?;
 
     let address_book =
-        AddressBook::open(settings, dir, wal.incarnation(), initial, is_unused, service);
+        AddressBook::open(settings, dir, wal.incarnation(), new_cluster, is_unused, service);
     let address_book = address_book.map_err(failed_to("store the servers' addresses"))?;
 
-    Ok(OpenedState { wal, address_book, store, snapshot, last_index })
+    Ok(OpenedState { wal, address_book, storage, snapshot, last_index })
 }
 
 /// Whether a server with an empty log has yet to join, although it has stored a cluster. It may

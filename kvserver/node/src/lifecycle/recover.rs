@@ -20,10 +20,10 @@ use crate::storage::cluster_files::{
     Marker, StoredCluster, clear, read_marked_cluster, write_cluster,
 };
 use crate::storage::directory::DataDir;
-use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
+use crate::storage::disk_machine::{DiskMachine, rebuild_machine, snapshot_members};
 use crate::storage::origin;
 use kv_store::Revision;
-use raft::core::reserved::{members_in, split_snapshot};
+use raft::core::reserved::members_in;
 use raft::core::{Hard, Index, Membership, Server, Term, Write};
 use raft::storage::Store;
 use raft_wal::Wal;
@@ -67,9 +67,10 @@ impl DataDir {
         let last_index = wal.last_index();
 
         // Apply the whole log, committed or not, and follow its membership changes.
-        let mut machine = rebuild_machine(&saved, saved.log.base().0, &wal.snapshots())
+        let (snapshot_index, _) = saved.log.base();
+        let mut machine = rebuild_machine(&saved, snapshot_index, &wal.snapshots())
             .map_err(failed_to("read the snapshot"))?;
-        let mut members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
+        let mut members = saved.snap.as_ref().and_then(snapshot_members);
         let read = entries.read(|index, entry| {
             if let Some(new_members) = entry.command.as_deref().and_then(members_in) {
                 members = Some(new_members);

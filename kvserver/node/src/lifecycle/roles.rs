@@ -18,7 +18,7 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
         let state_changed = engine.raft().moved();
         let state = engine.raft().state();
         let is_leader = state.role == Role::Leader;
-        let current = (state.term, is_leader, state.leader_id);
+        let leadership = (state.term, is_leader, state.leader_id);
 
         meter.is_leader.set(is_leader);
         address_book.update_removed(engine.raft());
@@ -33,13 +33,13 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
             meter.metrics.leader_changes.inc();
         }
 
-        if last_logged != Some(current) {
+        if last_logged != Some(leadership) {
             match state.leader_id {
                 _ if is_leader => tracing::info!(term = state.term, "leads"),
                 Some(leader) => tracing::info!(term = state.term, "following {leader}"),
                 None => tracing::info!(term = state.term, "no leader"),
             }
-            last_logged = Some(current);
+            last_logged = Some(leadership);
         }
 
         state_changed.await;

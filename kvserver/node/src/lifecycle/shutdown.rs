@@ -27,14 +27,13 @@ pub(super) async fn finish_requests(listeners: &Listeners, engine: &Engine) {
     store.is_stopping.set(true);
     loop {
         sleep(REFUSAL_PERIOD).await;
-        match store.pending_count.get() {
-            0 => return,
-            _ if start.elapsed() < TOTAL_TIMEOUT => {}
-            count => {
-                return tracing::warn!(
-                    "stopping with {count} unanswered requests: no majority has responded"
-                );
-            }
+        let count = store.pending_count.get();
+        if count == 0 {
+            return;
+        }
+        if start.elapsed() >= TOTAL_TIMEOUT {
+            tracing::warn!("stopping with {count} unanswered requests: no majority has responded");
+            return;
         }
     }
 }

@@ -24,7 +24,8 @@ pub(crate) struct Announcements {
     pub(crate) invitations: BTreeMap<String, Invitation>,
 }
 
-/// A join token, with which one new machine can obtain a server ID and a certificate.
+/// A join token, with which one new machine can obtain a server ID, and the certificate and private
+/// key of the cluster's CA.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Invitation {
     /// In seconds since the Unix epoch.
@@ -70,7 +71,8 @@ impl Metadata for Announcements {
 impl Announcements {
     /// Returns the ID for a new server. `known` are the current and former members.
     pub(crate) fn next_id(&self, known: Vec<Server>) -> Result<Server, IdsExhausted> {
-        let used_invitations = self.invitations.values().filter_map(|it| it.used.as_ref());
+        let used_invitations =
+            self.invitations.values().filter_map(|invitation| invitation.used.as_ref());
         let invited = used_invitations.map(|(server, _)| *server);
         let servers = known.into_iter().chain(self.added.keys().copied()).chain(invited);
         let Server(highest) = servers.max().ok_or(IdsExhausted)?;

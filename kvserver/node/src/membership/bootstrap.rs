@@ -29,7 +29,7 @@
 use crate::peers::address_book::{AddressBook, NextStart, Stage};
 use crate::peers::admission::Admission;
 use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
-use crate::peers::control::{ClusterView, QueryError};
+use crate::peers::control::{ClusterInfo, ClusterView, QueryError};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::format_servers;
 use crate::storage::stored_backup::NAME_SEPARATOR;
@@ -308,11 +308,12 @@ impl Bootstrap {
                 cluster: &self.settings.cluster,
                 backup_name: self.backup_name(),
             };
-            let step = match (new_server.decide(&responses), mismatch) {
-                (NextStep::Wait(reason), _) => NextStep::Wait(reason),
-                (_, Some(mismatch)) => NextStep::Wait(mismatch.reason),
-                (step, _) => step,
-            };
+            let mut step = new_server.decide(&responses);
+            if let Some(mismatch) = mismatch
+                && !matches!(step, NextStep::Wait(_))
+            {
+                step = NextStep::Wait(mismatch.reason);
+            }
 
             match step {
                 NextStep::Wait(reason) => {
@@ -402,10 +403,10 @@ impl Bootstrap {
         let mut responses = Responses::new();
         let mut services = Services::new();
         for (server, response) in join_all(requests).await {
-            if let Ok((_, service)) = &response {
+            if let Ok(ClusterInfo { service, .. }) = &response {
                 services.insert(server, *service);
             }
-            responses.insert(server, response.map(|(view, _)| view));
+            responses.insert(server, response.map(|info| info.view));
         }
         (responses, services)
     }
@@ -448,11 +449,11 @@ pub(crate) async fn create_without(
     address_book.excluded_servers.replace(excluded);
     address_book.recheck.notify_one();
     let mut stage = address_book.watch();
-    let created = stage.wait_for(|stage| *stage != Stage::New);
-    let created = timeout(3 * RESPONSE_TIMEOUT, created).await.is_ok();
-    address_book.excluded_servers.take();
+    let creation = stage.wait_for(|stage| *stage != Stage::New);
+    let is_created = timeout(3 * RESPONSE_TIMEOUT, creation).await.is_ok();
+    address_book.excluded_servers.borrow_mut().clear();
 
-    if created {
+    if is_created {
         Ok(())
     } else {
         Err(NodeError::Invalid(address_book.wait_reason.borrow().clone()))

@@ -72,10 +72,10 @@ impl Members {
     async fn hand_over_for_space(&self) {
         let raft = &self.raft;
         let members = self.raft.members();
-        let last = raft.state().last_index;
+        let last_index = raft.state().last_index;
         let progress = raft.heard();
         let lag_of = |server: &Server| {
-            last.saturating_sub(progress.get(server).map_or(0, |progress| progress.matched))
+            last_index.saturating_sub(progress.get(server).map_or(0, |progress| progress.matched))
         };
 
         // Ask the voters that are nearly caught up, and choose the most up-to-date one with space.

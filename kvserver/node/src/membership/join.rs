@@ -12,8 +12,8 @@ use crate::error::StartError;
 use crate::peers::address_book::{InitialCluster, Stage};
 use crate::peers::admission::Admission;
 use crate::peers::connections::Peers;
-use crate::peers::control::{ClusterView, ControlRpcClient, QueryError, query_server};
-use crate::settings::{Service, Settings};
+use crate::peers::control::{ClusterInfo, ControlRpcClient, QueryError, query_server};
+use crate::settings::Settings;
 use crate::storage::stored_backup::remove_backup;
 use futures::future::join_all;
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
@@ -57,8 +57,8 @@ pub(crate) async fn fetch_cluster_info(
 
     loop {
         let error = match first_response(settings, &tls).await {
-            Ok((ClusterView { disks, .. }, _))
-                if disks.get(&settings.me).is_some_and(|known| known.disk != disk) =>
+            Ok(ClusterInfo { view, .. })
+                if view.disks.get(&settings.me).is_some_and(|known| known.disk != disk) =>
             {
                 let me = settings.me;
                 return Err(join_error(format!(
@@ -68,17 +68,15 @@ pub(crate) async fn fetch_cluster_info(
                      StatefulSet, `cluster.nodes` must contain the first name, for example kv-0"
                 )));
             }
-            Ok((
-                ClusterView { created: true, initial_members, addresses, cluster, disks },
-                service,
-            )) => {
-                let first_member = initial_members.iter().min();
-                let first_disk =
-                    first_member.and_then(|member| disks.get(member)).map(|identity| identity.disk);
+            Ok(ClusterInfo { view, service }) if view.created => {
+                let first_member = view.initial_members.iter().min();
+                let first_disk = first_member
+                    .and_then(|member| view.disks.get(member))
+                    .map(|identity| identity.disk);
                 return Ok(InitialCluster {
-                    initial_members,
-                    addresses,
-                    cluster,
+                    initial_members: view.initial_members,
+                    addresses: view.addresses,
+                    cluster: view.cluster,
                     service,
                     first_disk,
                 });
@@ -109,7 +107,7 @@ enum DiscoveryError {
 async fn first_response(
     settings: &Settings,
     tls: &Option<Tls>,
-) -> Result<(ClusterView, Service), DiscoveryError> {
+) -> Result<ClusterInfo, DiscoveryError> {
     let mut last_error = DiscoveryError::NoAddress;
     for address in &settings.join {
         match query(settings, tls, address).await {
@@ -125,7 +123,7 @@ async fn query(
     settings: &Settings,
     tls: &Option<Tls>,
     address: &str,
-) -> Result<(ClusterView, Service), QueryError> {
+) -> Result<ClusterInfo, QueryError> {
     let hello = Hello {
         cluster: Some(settings.cluster.clone()),
         from: settings.me.into(),
@@ -159,7 +157,11 @@ pub(crate) async fn join(settings: Rc<Settings>, peers: Rc<Peers>) {
     request_membership(&settings, &peers.admission, &peers.raft).await;
     let is_learner = peers.raft.members().learners().contains(&settings.me);
     tracing::info!("joined the cluster{}", if is_learner { "" } else { " as a voter" });
-    if let Err(error) = address_book.finish_joining().and(remove_backup(&address_book.dir)) {
+
+    // Delete the marker and any backup. Try both, and report the first failure.
+    let marker_result = address_book.finish_joining();
+    let backup_result = remove_backup(&address_book.dir);
+    if let Err(error) = marker_result.and(backup_result) {
         tracing::warn!("cannot clean up the data directory: {error}");
     }
 }
@@ -182,13 +184,14 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
         let _ = timeout(INITIAL_CONTACT_TIMEOUT, join_all(queries)).await;
     }
 
-    let mut servers = cluster_client(settings, tls, addresses.clone());
+    let mut client = cluster_client(settings, tls, addresses.clone());
     let own_address = settings.members.get(&settings.me);
     let mut logged_reason = None;
-    // Ask until this server is a voter. A joint configuration does not count, because a new leader
-    // may still discard it.
+    // Ask until the cluster reports success, which it also does for an announced learner, or until
+    // this server's log shows it as a voter. A joint configuration does not count, because a new
+    // leader may still discard it.
     while raft.members().is_joint() || !raft.members().is_voter(settings.me) {
-        let response = servers
+        let response = client
             .request(async |node| {
                 node.join(context(), settings.me, own_address.cloned(), settings.replaces).await
             })
@@ -196,7 +199,7 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
         if matches!(response, Ok(Err(NodeError::Auth(_)))) {
             // The server that responded does not know this one as an applicant. The next one may.
             addresses.rotate_left(1);
-            servers = cluster_client(settings, tls, addresses.clone());
+            client = cluster_client(settings, tls, addresses.clone());
         }
 
         // Stop if the server has been added. Otherwise log any new reason, and retry.

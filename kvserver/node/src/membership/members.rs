@@ -20,7 +20,7 @@ use crate::membership::permits::Permits;
 use crate::peers::address_book::{AddressBook, AddressRestriction, Gossip};
 use crate::peers::connections::{Peer, Peers, RESPONSE_TIMEOUT};
 use crate::peers::control::QueryError;
-use crate::peers::peer_rpc::{gossip, merge_gossip};
+use crate::peers::peer_rpc::{merge_gossip, own_gossip};
 use crate::requests::router::Router;
 use crate::settings::{DIFFERENT_SERVICE_HINT, Service, Settings};
 use crate::storage::cluster_files::format_servers;
@@ -88,6 +88,14 @@ struct ServerHealth {
     problem: Option<String>,
 }
 
+/// The result of asking several servers for their health.
+pub(super) struct HealthReport {
+    /// The servers that could currently count toward a majority, and their refused connections.
+    pub(super) health: ClusterHealth,
+    /// Why each of the other servers could not.
+    pub(super) problems: BTreeMap<Server, String>,
+}
+
 /// Changes the members and the leader, on behalf of the whole cluster.
 pub(crate) struct Members {
     pub(super) settings: Rc<Settings>,
@@ -151,11 +159,11 @@ impl Members {
             )));
         }
 
-        // A server that asks to join always sends its address. An operator who promotes a learner
-        // sends none.
-        let is_promotion = address.is_none();
+        // An announced learner stays one if the request has its address, as it does when the server
+        // asks to join. An operator omits the address to promote a learner, and may also omit it to
+        // add a former member again.
         let stays_learner =
-            announcements.is_learner(server) && !is_promotion && !members.is_voter(server);
+            announcements.is_learner(server) && address.is_some() && !members.is_voter(server);
 
         // Check the address of a new server, and tell the others about it.
         if !members.all().contains(&server) {
@@ -333,9 +341,9 @@ impl Members {
         // Exchange gossip and ask for the service. Any new connection must use this address.
         restriction.set(address.to_owned());
         let response =
-            peer.internal.gossip(context(), gossip(&self.address_book, &self.raft)).await;
+            peer.internal.gossip(context(), own_gossip(&self.address_book, &self.raft)).await;
         let peer_gossip = response.map_err(QueryError::Rpc)?;
-        let (_, service) = peer.cluster_info().await?;
+        let service = peer.cluster_info().await?.service;
         Ok(NewServerInfo { gossip: peer_gossip, service })
     }
 
@@ -358,8 +366,8 @@ impl Members {
 
         // Start the change, unless this is a retry of the last one.
         let members = self.raft.members();
-        let last = self.last_change.borrow().clone();
-        let mut change = match last {
+        let last_change = self.last_change.borrow().clone();
+        let mut change = match last_change {
             Some(change) if change.target == target && !change.is_superseded(&members) => change,
             Some(change) if change.is_in_progress() => return Err(NodeError::UnderWay),
             // Another change was made in the meantime, and this one would revert it.
@@ -421,6 +429,7 @@ impl Members {
         self.peers.gossip_to_all().await;
 
         sleep(OUTCOME_TTL).await;
+        // Forget this change, unless one with another target has replaced it.
         self.last_change.borrow_mut().take_if(|change| change.target == target);
     }
 
@@ -430,7 +439,7 @@ impl Members {
         loop {
             let members = self.raft.members();
             let tolerance = if self.raft.state().role == Role::Leader {
-                let (health, _) =
+                let HealthReport { health, .. } =
                     self.check_health(members.voters().iter().copied().collect()).await;
                 health.tolerance(members.voters().len()).unwrap_or(0)
             } else {
@@ -446,7 +455,7 @@ impl Members {
     async fn check_majority(&self, new_voters: &BTreeSet<Server>) -> Result<(), NodeError> {
         let members = self.raft.members();
         let servers = members.all().union(new_voters).copied().collect::<Vec<_>>();
-        let (health, problems) = self.check_health(servers).await;
+        let HealthReport { health, problems } = self.check_health(servers).await;
 
         if !has_majority(members.voters(), &health) {
             return Err(no_majority_error("the members are", members.voters(), &problems));
@@ -457,12 +466,8 @@ impl Members {
         Ok(())
     }
 
-    /// Queries these servers. Returns the ones that could currently count toward a majority, and a
-    /// reason for each one that could not.
-    pub(super) async fn check_health(
-        &self,
-        servers: Vec<Server>,
-    ) -> (ClusterHealth, BTreeMap<Server, String>) {
+    /// Asks all these servers for their health at once.
+    pub(super) async fn check_health(&self, servers: Vec<Server>) -> HealthReport {
         let mut health = ClusterHealth::default();
         let mut problems = BTreeMap::new();
         let reports = join_all(servers.iter().map(|server| self.query_health(*server))).await;
@@ -475,7 +480,7 @@ impl Members {
             let refused_peers = report.refused_peers.into_iter();
             health.conflicts.extend(refused_peers.map(|peer| (server.min(peer), server.max(peer))));
         }
-        (health, problems)
+        HealthReport { health, problems }
     }
 
     async fn query_health(&self, server: Server) -> ServerHealth {

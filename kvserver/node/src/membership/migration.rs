@@ -98,8 +98,8 @@ fn has_released_format() -> bool {
 pub(crate) struct Migration {
     pub(crate) settings: Rc<Settings>,
     pub(crate) peers: Rc<Peers>,
-    /// The log index of the migration entry; 0 if there is none.
-    pub(crate) index: Rc<Cell<Index>>,
+    /// The log index of the migration entry, if there is one.
+    pub(crate) index: Rc<Cell<Option<Index>>>,
 }
 
 impl Migration {
@@ -123,16 +123,18 @@ impl Migration {
         if members.is_joint() || !members.learners().is_empty() {
             return Err(NodeError::UnderWay);
         }
-        if self.index.get() > 0 {
+        if self.index.get().is_some() {
             return Ok(false);
         }
 
         // Check that every member can migrate.
         let others = members.voters().iter().copied().filter(|member| *member != settings.me);
-        let problems = join_all(others.map(|member| self.peer_migration_blocker(member))).await;
-        let local_problem =
-            migration_blocker(settings).map(|reason| format!("{}: {reason}", settings.me));
-        let problems: Vec<String> = problems.into_iter().flatten().chain(local_problem).collect();
+        let peer_blockers =
+            join_all(others.map(|member| self.peer_migration_blocker(member))).await;
+        let mut problems: Vec<String> = peer_blockers.into_iter().flatten().collect();
+        if let Some(reason) = migration_blocker(settings) {
+            problems.push(format!("{}: {reason}", settings.me));
+        }
         if !problems.is_empty() {
             return Err(NodeError::Invalid(problems.join("; ")));
         }
@@ -145,30 +147,34 @@ impl Migration {
             let since_epoch = labrpc::system::unix_time();
             Revision::try_from(since_epoch.as_micros()).unwrap_or(FIRST_REVISION)
         };
-        let result = self.peers.raft.propose(migration_entry(revision)).await;
-        result.map(|_| false).map_err(|_| NodeError::NoLeader)
+        self.peers
+            .raft
+            .propose(migration_entry(revision))
+            .await
+            .map_err(|_| NodeError::NoLeader)?;
+        Ok(false)
     }
 
     /// Returns the reason, if any, why a peer cannot migrate to the store.
     async fn peer_migration_blocker(&self, server: Server) -> Option<String> {
         let Ok(peer) = self.peers.get(server) else { return Some(format!("{server} is unknown")) };
         let query = || timeout(RESPONSE_TIMEOUT, peer.control.cannot_migrate(context()));
-        let mut response = query().await.ok();
-        if let Some(Err(_)) = response {
+        let mut response = query().await;
+        if let Ok(Err(_)) = response {
             // The peer may have just started: during its backoff, a connection repeats the error of
             // an earlier attempt.
             sleep(RECONNECT_DELAY).await;
-            response = query().await.ok();
+            response = query().await;
         }
 
         match response {
-            Some(Ok(None)) => None,
-            Some(Ok(Some(error))) => Some(format!("{server}: {error}")),
-            Some(Err(error)) => Some(format!(
+            Ok(Ok(None)) => None,
+            Ok(Ok(Some(reason))) => Some(format!("{server}: {reason}")),
+            Ok(Err(error)) => Some(format!(
                 "{server} is down or runs an earlier version; start it with this version ({})",
                 describe_rpc_error(&error)
             )),
-            None => Some(format!("{server} did not respond in time")),
+            Err(_elapsed) => Some(format!("{server} did not respond in time")),
         }
     }
 
@@ -183,7 +189,7 @@ impl Migration {
             let state = self.peers.raft.state();
 
             // Restart once the migration entry is committed.
-            if (1..=state.commit_index).contains(&self.index.get()) {
+            if self.index.get().is_some_and(|index| index <= state.commit_index) {
                 sleep(GRACE_PERIOD).await;
                 return address_book.restart.notify_one();
             }
@@ -208,14 +214,12 @@ impl Migration {
                 if runs_store { control.view(context()).await.ok() } else { None }
             };
 
-            let view = timeout(RESPONSE_TIMEOUT, request).await.ok()??;
-            let disk = view.disks.get(&member)?.disk;
-            Some(
-                view.created
-                    && view.cluster == address_book.cluster
-                    && disks.knows_disk(member, disk),
-            )
+            let Ok(Some(view)) = timeout(RESPONSE_TIMEOUT, request).await else { return false };
+            let Some(identity) = view.disks.get(&member) else { return false };
+            view.created
+                && view.cluster == address_book.cluster
+                && disks.knows_disk(member, identity.disk)
         });
-        join_all(requests).await.contains(&Some(true))
+        join_all(requests).await.contains(&true)
     }
 }

@@ -35,8 +35,9 @@ impl Permits {
     ) -> BTreeSet<Server> {
         let mut permits = self.0.borrow_mut();
         let now = Instant::now();
-        permits.retain(|server, permit| {
-            permit.expires_at > now && permit.incarnation == disks.incarnation(*server)
+        // Forget the permits that have expired, or whose holder has restarted.
+        permits.retain(|holder, permit| {
+            permit.expires_at > now && permit.incarnation == disks.incarnation(*holder)
         });
 
         permits.remove(&server);

@@ -4,7 +4,7 @@
 //! A server that may be stopped gets a *permit*. It then counts as down in later decisions, until
 //! it restarts or the permit expires.
 
-use crate::membership::members::Members;
+use crate::membership::members::{HealthReport, Members};
 use crate::peers::connections::RESPONSE_TIMEOUT;
 use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
@@ -40,7 +40,7 @@ impl Members {
         let voter_count = members.voters().len();
         let quorum = members.voters().len() / 2 + 1;
         let others = members.voters().iter().copied().filter(|voter| *voter != server);
-        let (health, problems) = self.check_health(others.collect()).await;
+        let HealthReport { health, problems } = self.check_health(others.collect()).await;
         let mut reasons: Vec<String> = problems.into_values().collect();
 
         // If they form a majority, record the permit, which also reveals the other permits.
@@ -91,10 +91,13 @@ impl Members {
                 timeout(RESPONSE_TIMEOUT, request).await.ok()?.ok()
             });
 
-        let holders = join_all(requests).await.into_iter().flatten().flatten();
+        // Combine the permits that the others know of with those that this server knows of.
+        let mut holders = BTreeSet::new();
+        for reported in join_all(requests).await.into_iter().flatten() {
+            holders.extend(reported);
+        }
+        holders.extend(self.permits.record(server, duration, &self.peers.admission.disks));
+        holders.remove(&server);
         holders
-            .chain(self.permits.record(server, duration, &self.peers.admission.disks))
-            .filter(|other| *other != server)
-            .collect()
     }
 }

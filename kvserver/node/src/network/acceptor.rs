@@ -101,6 +101,17 @@ impl Acceptor {
     /// Compares a hello with this server's cluster, ID and membership. Returns the reason for
     /// refusing the caller, if there is one.
     fn refusal_reason(&self, hello: &Hello) -> Option<String> {
+        if let Some(reason) = self.recipient_mismatch(hello) {
+            return Some(reason);
+        }
+        match hello.from {
+            Node::Server(server) => self.reason_to_refuse_server(server, hello),
+            _ => self.reason_to_refuse_client(hello.purpose),
+        }
+    }
+
+    /// Returns a reason for refusal if the caller expects another cluster or another server.
+    fn recipient_mismatch(&self, hello: &Hello) -> Option<String> {
         let cluster = &self.cluster;
         let me = &self.me;
         let address_book = &self.admission.address_book;
@@ -112,7 +123,8 @@ impl Acceptor {
         let is_this_cluster = |expected: &String| {
             *expected == address_book.cluster || (is_first_contact && expected == cluster)
         };
-        if let Some(expected) = hello.cluster.as_ref().filter(|expected| !is_this_cluster(expected))
+        if let Some(expected) = &hello.cluster
+            && !is_this_cluster(expected)
         {
             let name = &address_book.cluster;
             if name.starts_with(cluster.as_str()) && expected.starts_with(cluster.as_str()) {
@@ -128,58 +140,68 @@ impl Acceptor {
             ));
         }
 
-        if let Some(expected) = hello.to.filter(|expected| expected != me) {
+        if let Some(expected) = hello.to
+            && expected != *me
+        {
             return Some(format!(
                 "this is server {me}, but the caller expected {expected}; check the members' \
                  addresses, which must be the same on every server"
             ));
         }
+        None
+    }
 
-        // Check that the caller may use this purpose now. The first arms are for other servers, and
-        // the last three for clients.
-        match hello.from {
-            Node::Server(server) if server == *me => Some(format!(
+    /// Returns why another server may not connect for the hello's purpose now.
+    fn reason_to_refuse_server(&self, server: Server, hello: &Hello) -> Option<String> {
+        let me = self.me;
+        let address_book = &self.admission.address_book;
+        if server == me {
+            return Some(format!(
                 "the caller has the same ID as this server ({me}); give every server a unique ID"
-            )),
-            Node::Server(_) if hello.purpose == Purpose::Control => None,
-            Node::Server(server) if is_raft(hello) && hello.purpose != self.raft_purpose => {
-                Some(format!(
-                    "{server} runs a different service than {me}, possibly because it is on an \
-                     earlier version; {DIFFERENT_SERVICE_HINT}"
-                ))
-            }
-            Node::Server(_) if address_book.stage() == Stage::New => Some(format!(
+            ));
+        }
+        // Servers exchange control requests even before they belong to the same cluster.
+        if hello.purpose == Purpose::Control {
+            return None;
+        }
+        if is_raft(hello) && hello.purpose != self.raft_purpose {
+            return Some(format!(
+                "{server} runs a different service than {me}, possibly because it is on an \
+                 earlier version; {DIFFERENT_SERVICE_HINT}"
+            ));
+        }
+
+        match address_book.stage() {
+            Stage::New => Some(format!(
                 "{me} has an empty data directory and does not belong to a cluster yet"
             )),
-            Node::Server(server) if !address_book.is_known(server) => Some(format!(
+            _ if !address_book.is_known(server) => Some(format!(
                 "{server} is not a member of this cluster. Start all initial members with the same \
                  member list, and additional servers with `--cluster-join`"
             )),
-            Node::Server(_)
-                if is_raft(hello)
-                    && matches!(address_book.stage(), Stage::Checking | Stage::Returning) =>
-            {
-                Some(format!(
-                    "{me} has just started and is checking with the other servers that its data is \
-                     up to date"
-                ))
-            }
-            Node::Server(_) if is_raft(hello) && address_book.stage() == Stage::Excluded => {
-                Some(format!(
-                    "{me} is excluded from the cluster: {}",
-                    address_book.exclusion_reason.borrow()
-                ))
-            }
-            Node::Server(_) => None,
-            _ if hello.purpose == Purpose::Kv
-                && (*address_book.removed.borrow() || address_book.stage() == Stage::Excluded) =>
-            {
-                Some(format!("{me} is no longer a member of its cluster; use another server"))
-            }
-            _ if !matches!(hello.purpose, Purpose::Kv | Purpose::Node) => {
-                Some("only members of this cluster may use this interface".to_owned())
-            }
+            Stage::Checking | Stage::Returning if is_raft(hello) => Some(format!(
+                "{me} has just started and is checking with the other servers that its data is \
+                 up to date"
+            )),
+            Stage::Excluded if is_raft(hello) => Some(format!(
+                "{me} is excluded from the cluster: {}",
+                address_book.exclusion_reason.borrow()
+            )),
             _ => None,
+        }
+    }
+
+    /// Returns why a client may not connect for this purpose now.
+    fn reason_to_refuse_client(&self, purpose: Purpose) -> Option<String> {
+        let address_book = &self.admission.address_book;
+        let has_left = *address_book.removed.borrow() || address_book.stage() == Stage::Excluded;
+        match purpose {
+            Purpose::Kv if has_left => Some(format!(
+                "{} is no longer a member of its cluster; use another server",
+                self.me
+            )),
+            Purpose::Kv | Purpose::Node => None,
+            _ => Some("only members of this cluster may use this interface".to_owned()),
         }
     }
 
@@ -327,26 +349,29 @@ impl Acceptor {
         // A join token is redeemed within the handshake, and the connection ends there.
         if hello.purpose == Purpose::Enroll {
             let reply = self.enroll(client, &extension).await;
-            return handshake::reply(&mut *stream, reply).await.map(|()| None);
+            handshake::reply(&mut *stream, reply).await?;
+            return Ok(None);
         }
 
         // Check that the caller has proven who it is, and that it may connect.
         if let Err(PeerRefusal { reason, .. }) = self.require_proof(&client, &hello).await {
-            return handshake::refuse(&mut *stream, &reason).await.map(|()| None);
+            handshake::refuse(&mut *stream, &reason).await?;
+            return Ok(None);
         }
         let peer_status = match self.check_caller(&hello, certificate.as_ref(), &extension).await {
             Ok(peer_status) => peer_status,
             Err(refusal) => {
-                return self.refuse(&mut stream, hello.from, refusal).await.map(|()| None);
+                self.refuse(&mut stream, hello.from, refusal).await?;
+                return Ok(None);
             }
         };
 
         // Welcome a client that asks for an ID with a reservation, if this server is ready.
         if wants_client_id
-            && let Some((extension, handler)) =
+            && let Some((reservation, handler)) =
                 self.services.clients.reserve(client.clone(), &extension)
         {
-            let reply = Reply { answer: Ok(self.welcome()), extension };
+            let reply = Reply { answer: Ok(self.welcome()), extension: reservation };
             handshake::reply(&mut *stream, reply).await?;
             return Ok(Some(AdmittedConnection {
                 stream,
@@ -360,8 +385,8 @@ impl Acceptor {
         // Welcome any other caller.
         self.record_contact(&hello, certificate.as_ref());
         let answer = Ok(self.welcome());
-        let extension = self.admission.extension_for(hello.from);
-        handshake::reply(&mut *stream, Reply { answer, extension }).await?;
+        let reply = Reply { answer, extension: self.admission.extension_for(hello.from) };
+        handshake::reply(&mut *stream, reply).await?;
 
         let client_handler = if let Some(server) = hello.from.server() {
             self.last_refusals.borrow_mut().remove(&server);
@@ -439,7 +464,11 @@ impl Acceptor {
         certificate: Option<&PeerCertificate>,
     ) -> Result<PeerStatus, String> {
         let (Some(certificate), Node::Server(server)) = (certificate, hello.from) else {
-            return self.refusal_reason(hello).map_or(Ok(PeerStatus::Member), Err);
+            // Only a server's certificate needs the further checks below.
+            return match self.refusal_reason(hello) {
+                Some(reason) => Err(reason),
+                None => Ok(PeerStatus::Member),
+            };
         };
 
         if !certificate.is_valid_for(&server_name(server)) {
@@ -486,8 +515,9 @@ impl Acceptor {
         let is_control = hello.purpose == Purpose::Control;
         match peer_status {
             PeerStatus::Member => true,
-            // The member has a new key and address. Accept it if its disk is known, because
-            // `check_disk` then verifies that it still has that disk.
+            // The caller has a new key, and the member does not respond at its known address, so it
+            // may have moved. Accept the caller if the member's disk is known, because `check_disk`
+            // then verifies that the caller has that disk.
             PeerStatus::Moved => !is_control && self.admission.disks.get(server).is_some(),
             PeerStatus::Applicant => is_control,
             PeerStatus::Outsider => false,

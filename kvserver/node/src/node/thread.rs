@@ -73,8 +73,9 @@ impl AddedSockets {
             if self.used_count == self.listeners.len() {
                 self.listeners.push(self.receiver.recv().await?);
             }
+            let unused = &self.listeners[self.used_count];
             self.used_count += 1;
-            match self.listeners[self.used_count - 1].try_clone().and_then(Listener::take) {
+            match unused.try_clone().and_then(Listener::take) {
                 Ok(listener) => return Some(listener),
                 Err(error) => tracing::error!("cannot listen on a new address: {error}"),
             }
@@ -133,9 +134,9 @@ async fn serve(
     opened: OpenedState,
     trace: Option<Rc<TraceFiles>>,
     channels: &mut Channels,
-    started: &StartupSender,
+    startup_sender: &StartupSender,
 ) -> Result<bool, StartError> {
-    let Channels { requests, sockets, etcd, stop_receiver: stopped } = channels;
+    let Channels { requests, sockets, etcd, stop_receiver } = channels;
     let me = opened.address_book.me().into();
     let recorder = trace.clone().map(|trace| Recorder::new(trace, me, opened.wal.incarnation()));
     let mut server: RunningServer = process.start(opened, recorder).await?;
@@ -144,7 +145,7 @@ async fn serve(
     }
     server.host.spawn(Box::pin(serve_local_requests(server.sessions.clone(), requests.clone())));
     // Sending fails if the caller is no longer waiting.
-    let _ = started.send(Ok(server.address));
+    let _ = startup_sender.send(Ok(server.address));
 
     // Listen on the added sockets, including those from before a restart, until the server exits.
     sockets.used_count = 0;
@@ -153,7 +154,7 @@ async fn serve(
         tokio::select! {
             exit = server.wait_for_exit() => break exit,
             // An error means that the handle was dropped, which also stops the server.
-            _ = &mut *stopped => {
+            _ = &mut *stop_receiver => {
                 // Close the spare handles of the etcd sockets. Otherwise new connections would
                 // wait in their queues until the process exits.
                 etcd.listeners.clear();
@@ -197,9 +198,11 @@ fn open_trace(
     let Some(prefix) = &settings.trace else { return Ok(None) };
     let book = &opened.address_book;
     let incarnation = opened.wal.incarnation();
+    // `add_cluster_id` replaces this once the ID is known.
+    let unknown_cluster_id = 0;
     let header = kv_cluster::trace::header(
         &settings.cluster,
-        0,
+        unknown_cluster_id,
         book.initial_members.clone(),
         book.servers(),
     );
@@ -213,7 +216,7 @@ fn open_trace(
 async fn add_cluster_id(trace: Rc<TraceFiles>, admission: Rc<Admission>) {
     loop {
         if let Some(id) = admission.cluster_id() {
-            return trace.identify(id);
+            return trace.set_cluster_id(id);
         }
         sleep(IDENTIFY_INTERVAL).await;
     }
@@ -222,6 +225,7 @@ async fn add_cluster_id(trace: Rc<TraceFiles>, admission: Rc<Admission>) {
 /// Warns if other accounts can look into the data directory. Earlier versions created its files for
 /// everybody.
 fn warn_if_shared(folder: &Path) {
+    // The mask has the permissions of the group and of others to read and to enter a directory.
     #[cfg(unix)]
     if folder
         .metadata()

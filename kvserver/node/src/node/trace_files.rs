@@ -51,6 +51,13 @@ struct Writer {
     error: Option<io::Error>,
 }
 
+/// Identifies a file of the trace. Older files sort first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct FileNumber {
+    incarnation: u32,
+    part: u32,
+}
+
 impl TraceFiles {
     /// Creates the first file. `max_bytes` limits all files with this prefix, of any start.
     pub(crate) fn create(
@@ -78,17 +85,20 @@ impl TraceFiles {
     }
 
     /// Adds the cluster's ID to the headers. A new cluster has none until its servers have met.
-    pub(crate) fn identify(&self, id: u64) {
+    pub(crate) fn set_cluster_id(&self, id: u64) {
         let writer = &mut *self.writer.borrow_mut();
         if writer.header.run.seed != id {
             writer.header.run.seed = id;
-            writer.attempt(Writer::replace_headers);
+            writer.write_unless_failed(Writer::replace_headers);
         }
     }
 
     /// Returns the failure that has ended the trace early, if any.
     pub(crate) fn finish(&self) -> io::Result<()> {
-        self.writer.borrow_mut().error.take().map_or(Ok(()), Err)
+        match self.writer.borrow_mut().error.take() {
+            Some(error) => Err(error),
+            None => Ok(()),
+        }
     }
 }
 
@@ -98,7 +108,7 @@ impl Sink for TraceFiles {
     }
 
     fn take(&self, record: Record) {
-        self.writer.borrow_mut().attempt(|writer| writer.append(&record));
+        self.writer.borrow_mut().write_unless_failed(|writer| writer.append(&record));
     }
 
     fn keeps(&self) -> bool {
@@ -108,7 +118,7 @@ impl Sink for TraceFiles {
 
 impl Writer {
     /// Runs a write, unless an earlier one has failed. Logs and stores the first failure.
-    fn attempt(&mut self, write: impl FnOnce(&mut Writer) -> io::Result<()>) {
+    fn write_unless_failed(&mut self, write: impl FnOnce(&mut Writer) -> io::Result<()>) {
         if self.error.is_none()
             && let Err(error) = write(self)
         {
@@ -158,6 +168,7 @@ impl Writer {
     fn header_line(&self) -> Vec<u8> {
         let mut line = Vec::new();
         write_header(&self.header, &mut line);
+        // Insert the padding before the line break.
         line.pop();
         line.resize(line.len() + SEED_DIGITS - self.header.run.seed.to_string().len(), b' ');
         line.push(b'\n');
@@ -179,7 +190,7 @@ impl Writer {
     fn delete_oldest_files(&self) -> io::Result<()> {
         // Add up the sizes from the newest file to the oldest, and delete those beyond the limit.
         let mut bytes = self.max_bytes / FILES_PER_LIMIT;
-        for (incarnation, part) in self.earlier_files()?.into_iter().rev() {
+        for FileNumber { incarnation, part } in self.earlier_files()?.into_iter().rev() {
             let path = path(&self.prefix, incarnation, part);
             bytes += fs::metadata(&path).map_or(0, |metadata| metadata.len());
             if bytes <= self.max_bytes {
@@ -197,19 +208,20 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns the start and part of each file before the current one, oldest first.
-    fn earlier_files(&self) -> io::Result<Vec<(u32, u32)>> {
+    /// Returns the files before the current one, oldest first.
+    fn earlier_files(&self) -> io::Result<Vec<FileNumber>> {
         let current = self.path();
         let folder = current.parent().filter(|folder| *folder != Path::new(""));
         let mut files = Vec::new();
         for entry in fs::read_dir(folder.unwrap_or(Path::new(".")))? {
             let name = entry?.file_name();
-            let Some((incarnation, part)) = parse_numbers(&name.to_string_lossy()) else {
-                continue;
-            };
-            let is_own = path(&self.prefix, incarnation, part).file_name() == Some(&name);
-            if is_own && (incarnation, part) < (self.incarnation, self.part) {
-                files.push((incarnation, part));
+            let Some(file) = parse_file_name(&name.to_string_lossy()) else { continue };
+            let has_own_prefix =
+                path(&self.prefix, file.incarnation, file.part).file_name() == Some(&name);
+            if has_own_prefix
+                && file < (FileNumber { incarnation: self.incarnation, part: self.part })
+            {
+                files.push(file);
             }
         }
         files.sort_unstable();
@@ -231,10 +243,10 @@ pub(crate) fn path(prefix: &Path, incarnation: u32, part: u32) -> PathBuf {
 }
 
 /// Returns the start and the part in a file name.
-fn parse_numbers(name: &str) -> Option<(u32, u32)> {
+fn parse_file_name(name: &str) -> Option<FileNumber> {
     let (_, numbers) = name.strip_suffix(".jsonl")?.rsplit_once('-')?;
     let (incarnation, part) = numbers.split_once('.').unwrap_or((numbers, "1"));
-    Some((incarnation.parse().ok()?, part.parse().ok()?))
+    Some(FileNumber { incarnation: incarnation.parse().ok()?, part: part.parse().ok()? })
 }
 
 #[cfg(test)]
@@ -278,9 +290,9 @@ mod tests {
         record(&recorder, 2_000);
 
         let mut files = trace.writer.borrow().earlier_files().expect("a directory");
-        files.push((10, trace.writer.borrow().part));
-        assert!(files.iter().all(|(incarnation, _)| *incarnation == 10), "{files:?}");
-        let paths = files.iter().map(|(_, part)| path(&folder.path().join("s1"), 10, *part));
+        files.push(FileNumber { incarnation: 10, part: trace.writer.borrow().part });
+        assert!(files.iter().all(|file| file.incarnation == 10), "{files:?}");
+        let paths = files.iter().map(|file| path(&folder.path().join("s1"), 10, file.part));
         let bytes: u64 = paths.clone().map(|path| path.metadata().expect("a file").len()).sum();
         assert!((60_000..=80_200).contains(&bytes), "{bytes}");
         let numbers: Vec<u64> = paths.flat_map(|path| read(&path).1).collect();
@@ -307,7 +319,7 @@ mod tests {
         let (trace, recorder) = open(folder.path(), 1, MIN_BYTES);
         record(&recorder, 100);
         let before = read(&folder.path().join("s1-1.jsonl")).1;
-        trace.identify(u64::MAX);
+        trace.set_cluster_id(u64::MAX);
         record(&recorder, 100);
         assert_eq!(read(&folder.path().join("s1-1.jsonl")), (u64::MAX, before));
         assert_eq!(read(&folder.path().join("s1-1.2.jsonl")).0, u64::MAX);

@@ -29,7 +29,7 @@ use raft::core::{Index, Role, Server};
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self};
+use std::io;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
@@ -208,10 +208,10 @@ impl AddressBook {
             .filter(|name| **name != settings.cluster);
 
         // Determine the stage in which this server starts.
-        let outdated = dir.read(OUTDATED_FILE)?;
+        let outdated_reason = dir.read(OUTDATED_FILE)?;
         let (initial_members, stage) = match known_members {
             Some(members) if is_unused && !members.contains(&me) => (members, Stage::Joining),
-            Some(members) if outdated.is_some() => (members, Stage::Excluded),
+            Some(members) if outdated_reason.is_some() => (members, Stage::Excluded),
             Some(members) if is_unused => (members, Stage::Member),
             Some(members) => (members, Stage::Checking),
             None => (settings.members.keys().copied().collect(), Stage::New),
@@ -221,7 +221,7 @@ impl AddressBook {
         }
 
         // Determine the internal name, if the cluster was restored or recovered.
-        let cluster = match new_name.cloned().or(dir.read(NAME_FILE)?) {
+        let internal_name = match new_name.cloned().or(dir.read(NAME_FILE)?) {
             Some(name) => Some(name.trim_end().to_owned()),
             None => stored_backup(dir)?
                 .map(|digest| format!("{}{NAME_SEPARATOR}{digest}", settings.cluster)),
@@ -247,7 +247,7 @@ impl AddressBook {
         let address_book = AddressBook {
             dir: dir.clone(),
             me,
-            cluster: cluster.unwrap_or_else(|| settings.cluster.clone()),
+            cluster: internal_name.unwrap_or_else(|| settings.cluster.clone()),
             initial_members,
             service,
             addresses: addresses.into(),
@@ -258,7 +258,9 @@ impl AddressBook {
             stage: watch::Sender::new(stage),
             wait_reason: RefCell::new("the other servers have not responded yet".to_owned()),
             excluded_servers: RefCell::default(),
-            exclusion_reason: RefCell::new(outdated.unwrap_or_default().trim_end().to_owned()),
+            exclusion_reason: RefCell::new(
+                outdated_reason.unwrap_or_default().trim_end().to_owned(),
+            ),
             recheck: Notify::new(),
             next_start: RefCell::default(),
             restart: Notify::new(),
@@ -375,12 +377,16 @@ impl AddressBook {
         if let Some(address) = self.candidates.borrow().get(&server) {
             return vec![address.clone()];
         }
-        let known_address = self.entry(server).map(|entry| entry.address);
-        let configured = self
-            .configured_addresses
-            .get(&server)
-            .filter(|configured| Some(*configured) != known_address.as_ref());
-        known_address.iter().chain(configured).cloned().collect()
+        let mut addresses = Vec::new();
+        if let Some(entry) = self.entry(server) {
+            addresses.push(entry.address);
+        }
+        if let Some(configured) = self.configured_addresses.get(&server)
+            && !addresses.contains(configured)
+        {
+            addresses.push(configured.clone());
+        }
+        addresses
     }
 
     /// Returns the first of `servers` whose address leads to the same socket as `address`.
@@ -390,7 +396,8 @@ impl AddressBook {
         servers: impl Iterator<Item = Server>,
     ) -> Option<Server> {
         let matches = servers.map(async |server| {
-            is_same_address(address, &self.entry(server)?.address).await.then_some(server)
+            let entry = self.entry(server)?;
+            if is_same_address(address, &entry.address).await { Some(server) } else { None }
         });
         join_all(matches).await.into_iter().flatten().next()
     }

@@ -64,7 +64,7 @@ struct Probe {
 #[derive(Clone)]
 enum ProbeState {
     Running,
-    Finished { at: Instant, result: Result<(), PeerRefusal> },
+    Finished { finished_at: Instant, result: Result<(), PeerRefusal> },
 }
 
 /// A server that has not been added yet.
@@ -118,7 +118,7 @@ impl Admission {
         })
     }
 
-    /// Checks another server within the given time. `address` is the address that this server
+    /// Checks another server within `max_wait`. `address` is the address that this server
     /// dialled, or `None` for an incoming connection.
     pub(crate) async fn check(
         self: &Rc<Self>,
@@ -126,11 +126,11 @@ impl Admission {
         identity: &ServerIdentity,
         history: Option<&DiskHistory>,
         address: Option<&str>,
-        timeout: Duration,
+        max_wait: Duration,
     ) -> Result<(), PeerRefusal> {
         self.record_acks(server);
         let Some(record) = self.disks.compare(server, identity, history)? else { return Ok(()) };
-        self.check_for_original(server, &record, identity.into(), address, timeout).await?;
+        self.check_for_original(server, &record, identity.into(), address, max_wait).await?;
         // Another incarnation may have been accepted during the probe.
         self.disks.compare(server, identity, history).map(drop)
     }
@@ -181,7 +181,7 @@ impl Admission {
     /// Records what a follower has acknowledged to this leader. This is valid only if the follower
     /// syncs to disk before it replies.
     fn record_acks(&self, server: Server) {
-        if self.disks.has_reported(server)
+        if self.disks.has_reported_index(server)
             && let Some(raft) = self.raft.get()
             && let Some(progress) = raft.heard().get(&server)
         {
@@ -190,7 +190,7 @@ impl Admission {
     }
 
     /// Performs the caller's side of the handshake at this address. Each server checks the other.
-    pub(crate) async fn call(
+    pub(crate) async fn handshake_as_caller(
         self: &Rc<Self>,
         socket: Box<dyn Stream>,
         hello: &Hello,
@@ -229,31 +229,42 @@ impl Admission {
     }
 
     /// Refuses a restarted server if the previously accepted incarnation is still running at its
-    /// last address. The probe continues after the timeout, so the caller can retry.
+    /// last address. The probe continues after `max_wait`, so the caller can retry.
     async fn check_for_original(
         self: &Rc<Self>,
         server: Server,
         record: &KnownServer,
         identity: DiskIdentity,
         address: Option<&str>,
-        timeout: Duration,
+        max_wait: Duration,
     ) -> Result<(), PeerRefusal> {
-        let known = record.address.iter().cloned().chain(self.address_book.addresses_of(server));
-        let addresses: BTreeSet<String> = known.filter(|known| Some(&**known) != address).collect();
+        // Collect the former addresses, except the one at which the restarted server has answered.
+        let mut addresses = BTreeSet::from_iter(self.address_book.addresses_of(server));
+        if let Some(former_address) = &record.address {
+            addresses.insert(former_address.clone());
+        }
+        if let Some(address) = address {
+            addresses.remove(address);
+        }
         if addresses.is_empty() {
             return Ok(());
         }
 
-        let deadline = Instant::now() + timeout;
+        let deadline = Instant::now() + max_wait;
         loop {
             // Use the result of a recent probe of this incarnation, or make sure that one runs.
             let probe = self.probes.borrow().get(&server).cloned();
             match probe.filter(|probe| probe.identity == identity) {
                 None => self.start_probe(server, identity, addresses.clone(), Instant::now()),
                 Some(Probe { state: ProbeState::Running, .. }) => {}
-                Some(Probe { state: ProbeState::Finished { at, result }, started_at, .. }) => {
+                Some(Probe {
+                    state: ProbeState::Finished { finished_at, result },
+                    started_at,
+                    ..
+                }) => {
+                    // Trust a refusal only briefly, because the other instance may stop soon.
                     let lifetime = if result.is_ok() { RESULT_TTL } else { PROBE_TIMEOUT };
-                    if at.elapsed() < lifetime {
+                    if finished_at.elapsed() < lifetime {
                         return result;
                     }
                     self.start_probe(server, identity, addresses.clone(), started_at);
@@ -287,7 +298,7 @@ impl Admission {
             if let Some(probe) = admission.probes.borrow_mut().get_mut(&server)
                 && probe.identity == identity
             {
-                probe.state = ProbeState::Finished { at: Instant::now(), result };
+                probe.state = ProbeState::Finished { finished_at: Instant::now(), result };
             }
         });
     }
@@ -306,6 +317,7 @@ impl Admission {
             .map(async |address| (self.probe_address(server, &address).await, address));
         for (result, address) in join_all(probes).await {
             let consequence = result.action_for(identity);
+            // Ignore a process that has been unresponsive for too long.
             if consequence == RefusalAction::AskAgain && started_at.elapsed() > UNRESPONSIVE_TIMEOUT
             {
                 continue;

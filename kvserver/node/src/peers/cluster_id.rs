@@ -19,8 +19,8 @@ impl Admission {
         }
 
         // Find the disk ID of the first member. A server that has never met it may have stored it.
-        let first = book.initial_members.iter().min()?;
-        let disk = match self.disks.all(book.me()).get(first) {
+        let first_member = book.initial_members.iter().min()?;
+        let disk = match self.disks.all(book.me()).get(first_member) {
             Some(identity) => identity.disk,
             None => {
                 let Ok(Some(text)) = book.dir.read(FIRST_DISK_FILE) else { return None };
@@ -29,7 +29,7 @@ impl Admission {
         };
 
         // Hash it with the internal name, because a restored or recovered cluster may have the same
-        // disk. Keep 48 bits.
+        // disk. Keep 48 bits, and add 1 because a trace has 0 for an unknown ID.
         let hash = xxh3_64_with_seed(book.cluster.as_bytes(), disk);
         Some((hash >> 16) + 1)
     }

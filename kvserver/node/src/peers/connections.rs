@@ -8,12 +8,12 @@
 use crate::peers::address_book::Stage;
 use crate::peers::admission::Admission;
 use crate::peers::control::{
-    ClusterView, ControlRpcClient, ControlRpcRequest, ControlRpcResponse, QueryError, query_server,
+    ClusterInfo, ControlRpcClient, ControlRpcRequest, ControlRpcResponse, QueryError, query_server,
 };
 use crate::peers::counted::CountingStream;
 use crate::peers::peer_rpc::{PeerRpcClient, PeerRpcRequest, PeerRpcResponse};
 use crate::replication::{ReplicaEnd, StoreEnd};
-use crate::settings::{Service, Settings};
+use crate::settings::Settings;
 use futures::future::join_all;
 use kv_cluster::NodeClient;
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
@@ -49,7 +49,7 @@ impl Peer {
     /// Returns what the peer knows about its cluster, and which service it runs. Older servers
     /// create their cluster without waiting for the others, so their cluster is always considered
     /// created.
-    pub(crate) async fn cluster_info(&self) -> Result<(ClusterView, Service), QueryError> {
+    pub(crate) async fn cluster_info(&self) -> Result<ClusterInfo, QueryError> {
         let fetch_status = async || self.node.status(context()).await.map_err(QueryError::Rpc);
         query_server(|| self.control.clone(), fetch_status).await
     }
@@ -103,7 +103,11 @@ impl Peers {
 
     /// Returns another server's status, if it responds in time.
     pub(crate) async fn status(&self, server: Server) -> Option<NodeStatus> {
-        timeout(RESPONSE_TIMEOUT, self.get(server).ok()?.node.status(context())).await.ok()?.ok()
+        let peer = self.get(server).ok()?;
+        match timeout(RESPONSE_TIMEOUT, peer.node.status(context())).await {
+            Ok(Ok(status)) => Some(status),
+            _ => None,
+        }
     }
 
     /// Returns the other members on which one of these health checks fails.
@@ -111,7 +115,8 @@ impl Peers {
         let requests = self.members().map(async |(server, peer)| {
             let checks =
                 timeout(RESPONSE_TIMEOUT / 2, peer.node.checks(context())).await.ok()?.ok()?;
-            names.iter().any(|name| checks.iter().any(|check| check.fails(name))).then_some(server)
+            let has_alarm = names.iter().any(|name| checks.iter().any(|check| check.fails(name)));
+            if has_alarm { Some(server) } else { None }
         });
         join_all(requests).await.into_iter().flatten().collect()
     }
@@ -184,9 +189,10 @@ impl PeerConnector {
         let addresses = admission.address_book.addresses_of(*to);
         let attempt = attempts.get();
         attempts.set(attempt.wrapping_add(1));
-        let address = addresses.get(attempt % addresses.len().max(1));
-        let address =
-            address.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "the address is unknown"))?;
+        if addresses.is_empty() {
+            return Err(io::Error::new(ErrorKind::NotFound, "the address is unknown"));
+        }
+        let address = &addresses[attempt % addresses.len()];
 
         let result = system::connect(address).await;
         // Count only Raft's failures: other connections also go to servers that have left.
@@ -200,7 +206,7 @@ impl PeerConnector {
             return Handshake::new(hello.clone(), admission.tls.clone()).perform(socket).await;
         }
 
-        let stream = admission.call(socket, hello, address).await;
+        let stream = admission.handshake_as_caller(socket, hello, address).await;
         match &stream {
             Err(error) if is_refusal(error.kind()) => self.record_refusal(error.to_string()),
             // The connection was accepted, or the other server is down.

@@ -52,6 +52,12 @@ impl From<NodeStatus> for ClusterView {
     }
 }
 
+/// What a server knows about its cluster, and the service that it runs.
+pub(crate) struct ClusterInfo {
+    pub(crate) view: ClusterView,
+    pub(crate) service: Service,
+}
+
 /// Why a server could not be asked about its cluster.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum QueryError {
@@ -84,14 +90,14 @@ pub(crate) type ControlClient = ControlRpcClient<End<ControlRpcRequest, ControlR
 pub(crate) async fn query_server(
     connect_control: impl Fn() -> ControlClient,
     fetch_status: impl AsyncFn() -> Result<NodeStatus, QueryError>,
-) -> Result<(ClusterView, Service), QueryError> {
+) -> Result<ClusterInfo, QueryError> {
     let mut legacy_view = None;
     loop {
         let control = connect_control();
         match control.view(context()).await {
             Ok(view) => {
                 let service = control.service(context()).await.map_err(QueryError::Rpc)?;
-                return Ok((view, service));
+                return Ok(ClusterInfo { view, service });
             }
             Err(error) if was_closed(&error) => {}
             Err(error) => return Err(QueryError::Rpc(error)),
@@ -100,7 +106,7 @@ pub(crate) async fn query_server(
         // Older servers close the connection on this request, but so does a server that is shutting
         // down. A server counts as older if it reports its status and then closes it again.
         if let Some(view) = legacy_view {
-            return Ok((view, Service::Lab));
+            return Ok(ClusterInfo { view, service: Service::Lab });
         }
         legacy_view = Some(ClusterView::from(fetch_status().await?));
     }

@@ -12,6 +12,7 @@
 //!
 //! This module does no I/O.
 
+use crate::storage::origin::Start;
 use kv_cluster::handshake::ServerIdentity;
 use raft::core::Index;
 use serde::{Deserialize, Serialize};
@@ -38,8 +39,8 @@ pub(crate) struct DiskHistory {
     /// False while the server is asking whether it may rejoin, and after it has been excluded.
     /// While this is false, peers do not record this start, and it does not block other starts.
     pub(crate) is_participating: bool,
-    /// Earlier starts with their random numbers.
-    pub(crate) starts: Vec<(u32, u64)>,
+    /// The server's earlier starts.
+    pub(crate) starts: Vec<Start>,
     /// The index of the last log entry at startup.
     pub(crate) last_index: Index,
 }
@@ -149,10 +150,11 @@ impl KnownServer {
 
         // Earlier versions do not send a history.
         let Some(history) = history else { return Ok(StartStatus::Restarted) };
+        // If the accepted start has another nonce in this history, it ran on another copy.
         if history
             .starts
             .iter()
-            .any(|(start, nonce)| *start == previous.start && *nonce != previous.nonce)
+            .any(|start| start.number == previous.start && start.nonce != previous.nonce)
         {
             return Err(Conflict::Diverged);
         }

@@ -38,7 +38,7 @@ pub(crate) struct Disks {
     /// The servers that run a version that reports disk history.
     history_reporters: RefCell<BTreeSet<Server>>,
     /// The servers that have reported their durable log index since their last start.
-    reported_servers: RefCell<BTreeSet<Server>>,
+    index_reporters: RefCell<BTreeSet<Server>>,
     /// The version of the file's content, incremented with each change.
     version: Cell<u64>,
     /// The version that was last written.
@@ -46,19 +46,21 @@ pub(crate) struct Disks {
     saved_at: Cell<Instant>,
 }
 
-fn parse(line: &str) -> Option<(Server, KnownServer)> {
+fn parse_line(line: &str) -> Option<(Server, KnownServer)> {
     let mut fields = line.split_whitespace();
     let server = fields.next()?.parse().ok()?;
     let disk = u64::from_str_radix(fields.next()?, 16).ok()?;
-    let incarnation = fields.next()?.parse().ok()?;
-    let identity = DiskIdentity {
-        disk,
-        start: incarnation,
-        nonce: u64::from_str_radix(fields.next()?, 16).ok()?,
-    };
+    let start = fields.next()?.parse().ok()?;
+    let nonce = u64::from_str_radix(fields.next()?, 16).ok()?;
+    let identity = DiskIdentity { disk, start, nonce };
+
+    // A line from an earlier version ends here.
     let address = fields.next().filter(|address| *address != NO_ADDRESS).map(str::to_owned);
-    let confirmed = fields.next().map_or(Some(0), |index| index.parse().ok())?;
-    Some((server, KnownServer { identity, address, confirmed_index: confirmed }))
+    let confirmed_index = match fields.next() {
+        Some(index) => index.parse().ok()?,
+        None => 0,
+    };
+    Some((server, KnownServer { identity, address, confirmed_index }))
 }
 
 fn format_line(server: Server, record: &KnownServer) -> String {
@@ -77,7 +79,7 @@ impl Disks {
         let text = dir.read(FILE)?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
         let known = lines
-            .map(|line| parse(line).ok_or_else(|| dir.invalid_line_error(FILE, line)))
+            .map(|line| parse_line(line).ok_or_else(|| dir.invalid_line_error(FILE, line)))
             .collect::<Result<_, _>>()?;
 
         Ok(Disks {
@@ -86,7 +88,7 @@ impl Disks {
             history,
             known_servers: RefCell::new(known),
             history_reporters: RefCell::default(),
-            reported_servers: RefCell::default(),
+            index_reporters: RefCell::default(),
             version: Cell::new(0),
             written_version: Arc::default(),
             saved_at: Cell::new(Instant::now()),
@@ -155,7 +157,7 @@ impl Disks {
         }
 
         if previous.as_ref().is_none_or(|previous| previous.identity != identity) {
-            self.reported_servers.borrow_mut().remove(&server);
+            self.index_reporters.borrow_mut().remove(&server);
         }
 
         self.known_servers.borrow_mut().insert(server, record);
@@ -183,7 +185,7 @@ impl Disks {
         {
             record.confirmed_index = record.confirmed_index.max(index);
             if identity.is_some() {
-                self.reported_servers.borrow_mut().insert(server);
+                self.index_reporters.borrow_mut().insert(server);
             }
         }
         if self.saved_at.get().elapsed() > SAVE_INTERVAL {
@@ -198,8 +200,8 @@ impl Disks {
     }
 
     /// Whether a server has reported its durable log index since its last start.
-    pub(crate) fn has_reported(&self, server: Server) -> bool {
-        self.reported_servers.borrow().contains(&server)
+    pub(crate) fn has_reported_index(&self, server: Server) -> bool {
+        self.index_reporters.borrow().contains(&server)
     }
 
     /// Returns what is known about a server.
@@ -239,7 +241,8 @@ impl Disks {
 
     /// Rewrites the file. Called when another server starts, and before this one stops.
     pub(crate) fn save(&self) -> io::Result<()> {
-        self.prepare_save()()
+        let write_file = self.prepare_save();
+        write_file()
     }
 
     /// Returns a function that writes the current content, unless a later version has already been

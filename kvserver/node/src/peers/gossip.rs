@@ -2,7 +2,7 @@
 
 use crate::peers::address_book::Stage;
 use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
-use crate::peers::peer_rpc::{gossip, merge_gossip};
+use crate::peers::peer_rpc::{merge_gossip, own_gossip};
 use futures::future::join_all;
 use labrpc::context;
 use raft::core::Server;
@@ -38,7 +38,7 @@ impl Peers {
     pub(crate) async fn gossip_with(&self, server: Server) {
         let Ok(peer) = self.get(server) else { return };
         let request =
-            peer.internal.gossip(context(), gossip(&self.admission.address_book, &self.raft));
+            peer.internal.gossip(context(), own_gossip(&self.admission.address_book, &self.raft));
         // Ignore the response of a former member, which is contacted only to learn of its removal.
         if let Ok(Ok(peer_gossip)) = timeout(RESPONSE_TIMEOUT, request).await
             && self.admission.is_peer(server)
@@ -48,7 +48,7 @@ impl Peers {
     }
 
     /// Spreads server addresses: to all servers at startup, then to one at a time.
-    pub(crate) async fn gossip(self: Rc<Self>) {
+    pub(crate) async fn run_gossip(self: Rc<Self>) {
         // Cannot fail, because this service holds the address book.
         let _ = self.admission.address_book.watch().wait_for(|stage| *stage == Stage::Member).await;
         self.gossip_to_all().await;

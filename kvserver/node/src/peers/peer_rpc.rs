@@ -57,12 +57,12 @@ impl PeerRpc for PeerService {
         address_book.was_contacted.set(true);
         merge_gossip(&self.admission, peer_gossip);
         address_book.update_removed(&self.raft);
-        gossip(address_book, &self.raft)
+        own_gossip(address_book, &self.raft)
     }
 }
 
 /// Returns what this server knows about the cluster.
-pub(crate) fn gossip(address_book: &AddressBook, raft: &Raft) -> Gossip {
+pub(crate) fn own_gossip(address_book: &AddressBook, raft: &Raft) -> Gossip {
     Gossip {
         addresses: address_book.entries(),
         members: raft.members().all(),
@@ -73,7 +73,7 @@ pub(crate) fn gossip(address_book: &AddressBook, raft: &Raft) -> Gossip {
 /// Merges what another server knows.
 pub(crate) fn merge_gossip(admission: &Admission, peer_gossip: Gossip) {
     if admission.tls.is_some() {
-        admission.roster.report(peer_gossip.index, peer_gossip.members.clone());
+        admission.roster.record_report(peer_gossip.index, peer_gossip.members.clone());
     }
     if let Err(error) = admission.address_book.merge_gossip(peer_gossip) {
         tracing::warn!("cannot store the servers' addresses: {error}");

@@ -2,8 +2,8 @@
 //! servers have reported, and the TLS key that each server uses. Both are stored in the file
 //! `roster`.
 //!
-//! With TLS, a server accepts connections only from members. Its own log may be too old to name
-//! them all, so it also believes the newest report from another member.
+//! With TLS, only members may take part in the protocols between servers. A server's own log may be
+//! too old to name them all, so it also believes the newest report from another member.
 
 use crate::storage::directory::DataDir;
 use kv_cluster::tls::KeyId;
@@ -44,13 +44,13 @@ pub(crate) struct Roster {
 
 impl Roster {
     pub(crate) fn open(dir: &DataDir) -> io::Result<Roster> {
-        let stored = dir.read(FILE)?.map(|text| {
-            serde_json::from_str(&text).map_err(|_| dir.invalid_line_error(FILE, &text))
-        });
-        Ok(Roster {
-            state: RefCell::new(stored.transpose()?.unwrap_or_default()),
-            dir: dir.clone(),
-        })
+        let state = match dir.read(FILE)? {
+            Some(text) => {
+                serde_json::from_str(&text).map_err(|_| dir.invalid_line_error(FILE, &text))?
+            }
+            None => RosterState::default(),
+        };
+        Ok(Roster { dir: dir.clone(), state: RefCell::new(state) })
     }
 
     /// Returns the members according to this server's log or the newest report, whichever is newer.
@@ -69,7 +69,7 @@ impl Roster {
     }
 
     /// Records the members according to a member with this commit index.
-    pub(crate) fn report(&self, index: Index, mut members: BTreeSet<Server>) {
+    pub(crate) fn record_report(&self, index: Index, mut members: BTreeSet<Server>) {
         let mut state = self.state.borrow_mut();
         // Two reports with the same index may differ in an uncommitted change, so keep both.
         if index == state.newest.index {
@@ -116,8 +116,8 @@ mod tests {
         let to_servers = |ids: &[u8]| ids.iter().copied().map(Server).collect::<BTreeSet<_>>();
         let open = || Roster::open(&DataDir::real(folder.path())).expect("the file is valid");
         let roster = open();
-        roster.report(20, to_servers(&[1, 2, 4]));
-        roster.report(10, to_servers(&[1, 2, 3]));
+        roster.record_report(20, to_servers(&[1, 2, 4]));
+        roster.record_report(10, to_servers(&[1, 2, 3]));
         for roster in [roster, open()] {
             let members = |ids, commit_index, last_index| {
                 roster.members(LocalView { members: to_servers(ids), commit_index, last_index })

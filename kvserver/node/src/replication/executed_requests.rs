@@ -28,7 +28,7 @@ pub struct ExecutedRequests(BTreeMap<u8, ExecutedNumbers>);
 struct ExecutedNumbers {
     start: u64,
     /// Requests with lower numbers are never proposed again.
-    below: u64,
+    answered_below: u64,
     /// The executed requests with higher numbers.
     numbers: BTreeSet<u64>,
 }
@@ -43,17 +43,22 @@ impl ExecutedRequests {
             return false;
         }
 
+        // Forget the requests of earlier runs, and those that have been answered.
         if id.start > executed.start {
             *executed = ExecutedNumbers { start: id.start, ..ExecutedNumbers::default() };
         }
-        if id.answered_below > executed.below {
-            executed.below = id.answered_below;
-            while executed.numbers.first().is_some_and(|first| *first < executed.below) {
+        if id.answered_below > executed.answered_below {
+            executed.answered_below = id.answered_below;
+            while executed.numbers.first().is_some_and(|first| *first < executed.answered_below) {
                 executed.numbers.pop_first();
             }
         }
 
-        id.number >= executed.below && executed.numbers.insert(id.number)
+        // Refuse a late copy of a request that has been answered.
+        if id.number < executed.answered_below {
+            return false;
+        }
+        executed.numbers.insert(id.number)
     }
 
     /// Returns the latest run of `server` that had a request executed, or 0 if there is none.

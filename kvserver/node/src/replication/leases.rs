@@ -29,6 +29,8 @@ use tarpc::context::Context;
 
 /// The interval between checks for expired leases.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The delay between attempts to call the leader.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The maximum number of leases expired in one batch.
 const MAX_BATCH: usize = 500;
 /// The timeout for the log entry that expires a lease.
@@ -81,8 +83,8 @@ pub struct Shared<M: Machine> {
 /// The expiry time of each lease.
 #[derive(Default)]
 struct Deadlines {
-    /// The term in which these times were measured; 0 for none.
-    term: Term,
+    /// The term in which these times were measured; `None` while no timers run.
+    term: Option<Term>,
     by_lease: BTreeMap<LeaseId, Duration>,
     /// The same times in ascending order.
     by_time: BTreeSet<(Duration, LeaseId)>,
@@ -168,9 +170,10 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
 
             if state.role != Role::Leader {
                 *self.deadlines.borrow_mut() = Deadlines::default();
-            } else if self.deadlines.borrow().term == state.term {
+            } else if self.deadlines.borrow().term == Some(state.term) {
                 self.expire_due_leases(state.term).await;
-            } else if self.replica.confirm().await.is_ok() && self.is_leader_in(state.term) {
+            } else if self.replica.confirm().await.is_ok() && self.replica.is_leader_in(state.term)
+            {
                 self.start_timers(state.term).await;
             }
         }
@@ -182,17 +185,13 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         let leases: Vec<LeaseId> = self
             .replica
             .with_log(|log| log.machine.as_mut().store.leases().map(|(id, _)| id).collect());
-        *self.deadlines.borrow_mut() = Deadlines { term, ..Deadlines::default() };
+        *self.deadlines.borrow_mut() = Deadlines { term: Some(term), ..Deadlines::default() };
         for batch in leases.chunks(STEP) {
             for lease in batch {
                 self.reset_ttl(*lease);
             }
-            self.replica.pacer.turn().await;
+            self.replica.pacer.next_turn().await;
         }
-    }
-
-    fn is_leader_in(&self, term: Term) -> bool {
-        self.replica.raft().get_state() == (term, true)
     }
 
     /// Removes the timers of revoked leases, and starts those of new ones.
@@ -310,8 +309,9 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                 let leader = replica.raft().state().leader_id;
                 let remote = leader.and_then(|leader| peers.get(&leader).cloned());
                 let is_reachable = leader == Some(*me) || remote.is_some();
-                let moved = pin!(replica.raft().moved());
-                let interruption = select(moved, host.sleep_until(host.now() + RESPONSE_TIMEOUT));
+                let state_changed = pin!(replica.raft().moved());
+                let interruption =
+                    select(state_changed, host.sleep_until(host.now() + RESPONSE_TIMEOUT));
 
                 if is_reachable
                     && let Either::Left((Ok(response), _)) =
@@ -320,7 +320,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                     return response;
                 }
 
-                let retry_timer = host.sleep_until(host.now() + CHECK_INTERVAL / 4);
+                let retry_timer = host.sleep_until(host.now() + RETRY_DELAY);
                 select(pin!(replica.raft().moved()), retry_timer).await;
             }
         };
@@ -338,7 +338,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         let (term, is_leader) = self.replica.raft().get_state();
         self.update_timers();
         // A newly elected leader may not be tracking the leases yet.
-        if is_leader && self.deadlines.borrow().term == term {
+        if is_leader && self.deadlines.borrow().term == Some(term) {
             Ok(())
         } else {
             Err(NotAccepted::NotLeader)

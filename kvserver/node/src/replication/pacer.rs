@@ -28,6 +28,8 @@ const MAX_COLLECTORS: usize = 2;
 /// The size of unsent results at which no further large result is collected. If `max_result_bytes`
 /// is lower, that is the limit instead.
 const MAX_UNSENT_BYTES: usize = 64 << 20;
+/// The interval at which a collector checks whether unsent results have freed their memory.
+const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Hands out turns. A turn allows one step of a long read, after which it must queue up again.
 pub(crate) struct Pacer {
@@ -86,17 +88,17 @@ impl Pacer {
     }
 
     /// Waits until the caller may take its next step.
-    pub(crate) async fn turn(&self) {
+    pub(crate) async fn next_turn(&self) {
         let (sender, turn) = oneshot::channel();
         // Both fail if the server has stopped.
         let _ = self.turns.send(sender);
         let _ = turn.await;
     }
 
-    /// Like `turn`, for a caller that collects pairs or events. If the result will be large, first
-    /// waits for one of the collectors' permits, and for memory. The permit is stored in `permit`,
-    /// which the caller keeps until its result is complete.
-    pub(crate) async fn collect<'a>(
+    /// Like `next_turn`, for a caller that collects pairs or events. If the result will be large,
+    /// first waits for one of the collectors' permits, and for memory. The permit is stored in
+    /// `permit`, which the caller keeps until its result is complete.
+    pub(crate) async fn next_turn_to_collect<'a>(
         &'a self,
         is_large: bool,
         permit: &mut Option<SemaphorePermit<'a>>,
@@ -104,15 +106,15 @@ impl Pacer {
         if is_large && permit.is_none() {
             *permit = self.collectors.acquire().await.ok();
             while self.is_full() {
-                self.host.sleep_until(self.host.now() + Duration::from_millis(20)).await;
+                self.host.sleep_until(self.host.now() + MEMORY_POLL_INTERVAL).await;
             }
         }
-        self.turn().await;
+        self.next_turn().await;
     }
 
     /// Counts a result of `count` items as unsent, until the returned guard is dropped. It counts
     /// for at most half the limit, so that one slow client cannot block all others.
-    pub(crate) fn unsent<T>(&self, count: usize) -> Unsent {
+    pub(crate) fn count_as_unsent<T>(&self, count: usize) -> Unsent {
         let bytes = (count * size_of::<T>()).min(self.max_unsent_bytes() / 2);
         self.unsent_bytes.set(self.unsent_bytes.get() + bytes);
         Unsent { total: self.unsent_bytes.clone(), bytes }

@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
 /// The name of a user, or `None` for all other callers.
-type Name = Option<String>;
+type UserName = Option<String>;
 
 /// The watchers to wake, each as the sender of a channel. Dropping the sender wakes the watcher.
 #[derive(Debug, Default)]
 pub(crate) struct Rechecks {
     /// The watchers that are not scheduled, by their user.
-    by_user: BTreeMap<Name, Vec<oneshot::Sender<()>>>,
+    by_user: BTreeMap<UserName, Vec<oneshot::Sender<()>>>,
     /// The watchers that are scheduled to be woken.
     due: Vec<oneshot::Sender<()>>,
 }
@@ -38,7 +38,7 @@ impl Rechecks {
     }
 
     /// Returns the callers who may lose a permission if this change is made to `auth`.
-    pub(crate) fn affected_by(&self, change: &AuthChange, auth: &Auth) -> Vec<Name> {
+    pub(crate) fn affected_by(&self, change: &AuthChange, auth: &Auth) -> Vec<UserName> {
         let names = self.by_user.keys();
         match change {
             AuthChange::Enable { .. } => names.cloned().collect(),
@@ -54,7 +54,7 @@ impl Rechecks {
             AuthChange::DeleteRole { role }
             | AuthChange::GrantPermission { role, .. }
             | AuthChange::RevokePermission { role, .. } => {
-                let has_role = |name: &&Name| {
+                let has_role = |name: &&UserName| {
                     let user = name.as_ref().and_then(|name| auth.users.get(name));
                     user.is_some_and(|user| user.roles.contains(role))
                 };
@@ -64,7 +64,7 @@ impl Rechecks {
     }
 
     /// Schedules the watchers of these callers to be woken.
-    pub(crate) fn schedule(&mut self, names: Vec<Name>) {
+    pub(crate) fn schedule(&mut self, names: Vec<UserName>) {
         for name in names {
             if let Some(watchers) = self.by_user.remove(&name) {
                 self.due.extend(watchers);
@@ -74,6 +74,7 @@ impl Rechecks {
 
     /// Wakes up to `count` scheduled watchers. Returns whether more are left.
     pub(crate) fn wake(&mut self, count: usize) -> bool {
+        // Dropping the senders wakes their watchers.
         self.due.truncate(self.due.len().saturating_sub(count));
         !self.due.is_empty()
     }

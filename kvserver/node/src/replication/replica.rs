@@ -27,7 +27,7 @@ use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcCli
 use crate::replication::{ExecutedRequests, RequestId};
 use futures::future::{Either, select};
 use labrpc::{Host, allow_delayed_reply, incoming};
-use raft::core::{Index, Server, Term};
+use raft::core::{Index, Role, Server, Snap, Term};
 use raft::{Deliver, Delivery, ProposeError, Raft};
 use serde_bytes::ByteBuf;
 use std::cell::{Cell, OnceCell, RefCell};
@@ -113,6 +113,12 @@ struct State<M: Machine> {
     waiters: BTreeMap<u64, proposals::Waiter<M::Answer>>,
 }
 
+/// Where the leader is.
+enum Leader {
+    ThisServer,
+    Remote(ReplicaRpcClient<ReplicaEnd>),
+}
+
 /// The result for a waiting request.
 enum Outcome<A> {
     Answer(A),
@@ -141,44 +147,46 @@ impl<M: Machine> State<M> {
     fn deliver(&mut self, me: Server, delivery: Delivery) {
         match delivery {
             Delivery::Command { index, term, command } => {
-                // Only requests from this run of this server have a waiter here.
-                let run = (me.0, self.incarnation);
-                let is_awaited = |id: &RequestId| {
-                    (id.server, id.start) == run && self.waiters.contains_key(&id.number)
-                };
-                let entry = LogEntry { index, term, bytes: &command };
-                let Some((id, execution)) = self.log.execute(entry, is_awaited) else { return };
-                if (id.server, id.start) != run {
-                    return;
-                }
-
-                match execution {
-                    Execution::Executed(answer) => {
-                        self.complete(id.number, Outcome::Answer(answer))
-                    }
-                    Execution::Applied | Execution::Duplicate => {}
-                    Execution::Outdated => self.start_new_incarnation(me, || Outcome::Outdated),
-                }
+                self.execute_entry(me, LogEntry { index, term, bytes: &command });
             }
-            Delivery::Snapshot(snap) => {
-                M::restore(&mut self.log, &snap);
-                self.log.applied = (snap.index, snap.term);
+            Delivery::Snapshot(snap) => self.restore(me, &snap),
+        }
+    }
 
-                let last_start = self.log.executed.last_incarnation(me.0);
-                if last_start > self.incarnation {
-                    // The snapshot knows a higher-numbered run of this server. Waiting requests may
-                    // have been executed before that run appeared, so their outcome is unknown.
-                    return self.start_new_incarnation(me, || Outcome::LOST);
-                }
+    fn execute_entry(&mut self, me: Server, entry: LogEntry<'_>) {
+        // Only requests from this run of this server have a waiter here.
+        let incarnation = self.incarnation;
+        let is_from_this_run = |id: &RequestId| Server(id.server) == me && id.start == incarnation;
+        let is_awaited =
+            |id: &RequestId| is_from_this_run(id) && self.waiters.contains_key(&id.number);
+        let Some((id, execution)) = self.log.execute(entry, is_awaited) else { return };
+        if !is_from_this_run(&id) {
+            return;
+        }
 
-                // Fail the waiting requests that the snapshot contains: their responses are lost.
-                let is_current = last_start == self.incarnation;
-                let is_lost =
-                    |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
-                let numbers: Vec<u64> = self.waiters.keys().copied().filter(is_lost).collect();
-                for number in numbers {
-                    self.complete(number, Outcome::LOST);
-                }
+        match execution {
+            Execution::Executed(answer) => self.complete(id.number, Outcome::Answer(answer)),
+            Execution::Applied | Execution::Duplicate => {}
+            Execution::Outdated => self.start_new_incarnation(me, || Outcome::Outdated),
+        }
+    }
+
+    fn restore(&mut self, me: Server, snap: &Snap) {
+        M::restore(&mut self.log, snap);
+        self.log.applied = (snap.index, snap.term);
+
+        let last_incarnation = self.log.executed.last_incarnation(me.0);
+        if last_incarnation > self.incarnation {
+            // The snapshot knows a higher-numbered run of this server. Waiting requests may have
+            // been executed before that run appeared, so their outcome is unknown.
+            self.start_new_incarnation(me, || Outcome::LOST);
+        } else if last_incarnation == self.incarnation {
+            // Fail the waiting requests that the snapshot contains: their responses are lost.
+            let was_executed = |number: &u64| self.log.executed.was_executed(me.0, *number);
+            let lost_requests: Vec<u64> =
+                self.waiters.keys().copied().filter(was_executed).collect();
+            for number in lost_requests {
+                self.complete(number, Outcome::LOST);
             }
         }
     }
@@ -265,6 +273,12 @@ impl<M: Machine> Replica<M> {
         self.raft.get().expect("Raft is set before the server handles requests")
     }
 
+    /// Whether this server is the leader, and `term` is its current term.
+    pub(crate) fn is_leader_in(&self, term: Term) -> bool {
+        let state = self.raft().state();
+        state.role == Role::Leader && state.term == term
+    }
+
     /// Sets the functions that decide whether this server, as the leader, has space for a command,
     /// and whether requests must wait. Only the first call has an effect.
     pub(crate) fn set_space_checks(
@@ -296,15 +310,16 @@ impl<M: Machine> Replica<M> {
     /// # Errors
     /// Returns an error if the server is not the leader, or if a quorum does not respond.
     pub async fn confirm(&self) -> Result<(), NotAccepted> {
-        if !self.confirms_by_entries.get() {
-            let term = self.raft().state().term;
-            self.raft().read().await.map_err(to_not_accepted)?;
-            if self.raft().get_state() == (term, true) {
-                self.confirmed_term.set(Some(term));
-            }
-            return Ok(());
+        if self.confirms_by_entries.get() {
+            return self.flush().await;
         }
-        self.flush().await
+
+        let term = self.raft().state().term;
+        self.raft().read().await.map_err(to_not_accepted)?;
+        if self.is_leader_in(term) {
+            self.confirmed_term.set(Some(term));
+        }
+        Ok(())
     }
 
     /// Waits until this leader has executed every entry that it accepted before this call,
@@ -317,7 +332,7 @@ impl<M: Machine> Replica<M> {
             .await
         {
             // If the term has not changed, the executed entry is the one proposed above.
-            Either::Left(_) if self.raft().get_state() == (term, true) => Ok(()),
+            Either::Left(_) if self.is_leader_in(term) => Ok(()),
             _ => Err(NotAccepted::NotLeader),
         }
     }
@@ -404,13 +419,13 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    /// Returns the connection to the leader, or `None` if this server is the leader.
-    fn leader(&self) -> Result<Option<ReplicaRpcClient<ReplicaEnd>>, NotAccepted> {
+    /// Returns the leader, or `NotLeader` if this server knows none.
+    fn leader(&self) -> Result<Leader, NotAccepted> {
         match self.raft().state().leader_id {
-            Some(leader) if leader == self.me => Ok(None),
+            Some(leader) if leader == self.me => Ok(Leader::ThisServer),
             Some(leader) => {
                 let connection = self.peers.get(&leader).ok_or(NotAccepted::NotLeader)?;
-                Ok(Some(ReplicaRpcClient::from(connection.clone())))
+                Ok(Leader::Remote(ReplicaRpcClient::from(connection.clone())))
             }
             None => Err(NotAccepted::NotLeader),
         }
@@ -444,7 +459,7 @@ fn to_not_accepted(error: ProposeError) -> NotAccepted {
 
 impl<M: Machine> ReplicaRpc for Replica<M> {
     async fn propose(self, _: Context, entry: Vec<u8>) -> Result<(Index, Term), NotAccepted> {
-        self.trace_forwarded(std::slice::from_ref(&entry));
+        self.trace_received_from_follower(std::slice::from_ref(&entry));
         self.append(vec![entry]).await.pop().unwrap_or(Err(NotAccepted::Unknown))
     }
 
@@ -454,7 +469,7 @@ impl<M: Machine> ReplicaRpc for Replica<M> {
         entries: Vec<ByteBuf>,
     ) -> Vec<Result<(Index, Term), NotAccepted>> {
         let entries: Vec<Vec<u8>> = entries.into_iter().map(ByteBuf::into_vec).collect();
-        self.trace_forwarded(&entries);
+        self.trace_received_from_follower(&entries);
         let results = self.append(entries).await;
         // The follower answers its clients when it executes the entries. It needs the results only
         // for retries.

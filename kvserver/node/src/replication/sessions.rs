@@ -5,8 +5,8 @@
 //! *session* is its last write with the outcome, by which a retry is recognized. While
 //! authentication is enabled, each user has a separate table of sessions.
 //!
-//! Invariant: they have the same effects as in earlier versions, so existing logs and clients
-//! remain valid.
+//! Invariant: these operations have the same effects as in earlier versions, so existing logs and
+//! clients remain valid.
 
 use crate::replication::store_machine::{LastWrite, Sessions};
 use crate::replication::{NO_RESULTS, StoreMachine};
@@ -109,7 +109,7 @@ impl StoreMachine {
         }
 
         // Finding the key is most of the cost, so it is skipped if the value does not matter.
-        let current = match required_access(call) {
+        let current = match access {
             Access::ReadWrite => self.store.value(&key).cloned().unwrap_or_default(),
             Access::Read | Access::Write => Bytes::default(),
         };
@@ -135,6 +135,7 @@ impl StoreMachine {
             KvCall::Cas { to, .. } => (to.into(), KvOutcome::Swapped { swapped: true }),
         };
 
+        // An empty value deletes the key. A put detaches it from any lease (lease ID 0).
         let operation = if value.is_empty() {
             Operation::Delete(Delete { keys: Keys::One(key), previous: false })
         } else {

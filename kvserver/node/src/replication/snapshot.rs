@@ -102,9 +102,9 @@ impl SnapshotParts {
     pub fn begin<M: AsMut<StoreMachine>>(log: &mut Log<M>) -> SnapshotParts {
         let StoreMachine { store, sessions, user_sessions, .. } = log.machine.as_mut();
         let snapshot = store.snapshot().omit_long_histories();
-        let first = Content::Head(log.executed.clone(), sessions.clone(), snapshot.head.clone());
+        let head = Content::Head(log.executed.clone(), sessions.clone(), snapshot.head.clone());
         SnapshotParts {
-            first_part: Some(first.into()),
+            first_part: Some(head.into()),
             user_sessions: user_sessions.clone(),
             snapshot,
             long_history: None,
@@ -309,7 +309,8 @@ impl Log<StoreMachine> {
         let StoreMachine { store, sessions, .. } = &self.machine;
         self.executed == ExecutedRequests::default()
             && *sessions == Sessions::default()
-            && (store.revision(), store.leases().next()) == (1, None)
+            && store.revision() == 1
+            && store.leases().next().is_none()
     }
 }
 

@@ -115,8 +115,10 @@ impl Watcher {
         match select(notification, recheck).await {
             // None of these keys changed before the revision in the notification. The channel
             // closes without a notification when the whole store is replaced.
-            Either::Left((revision, _)) => {
-                self.next_revision = revision.unwrap_or(0).max(self.next_revision);
+            Either::Left((notified, _)) => {
+                if let Ok(revision) = notified {
+                    self.next_revision = self.next_revision.max(revision);
+                }
                 self.notification = None;
             }
             Either::Right(_) => self.recheck = None,
@@ -146,7 +148,7 @@ impl Watcher {
             let is_large =
                 replica.with_log(|log| will_be_large(&scan, &log.machine.as_mut().store));
             paused = Some(PausedScan { scan, hold });
-            Box::pin(replica.pacer.collect(is_large, &mut permit)).await;
+            Box::pin(replica.pacer.next_turn_to_collect(is_large, &mut permit)).await;
         }
     }
 
@@ -168,7 +170,9 @@ impl Watcher {
         paused: &mut Option<PausedScan>,
     ) -> Result<Option<Vec<Event>>, CommandError> {
         store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
-        self.recheck.get_or_insert_with(|| rechecks.subscribe(&self.caller));
+        if self.recheck.is_none() {
+            self.recheck = Some(rechecks.subscribe(&self.caller));
+        }
 
         // A watcher that is still waiting for its notification has nothing to read.
         if self.notification.is_some() {

@@ -114,7 +114,7 @@ impl Backups {
         // Encode more of the snapshot's current part, or else start on its next one.
         backup.encode_pieces();
         if backup.unsent_bytes.is_empty() {
-            match store.replica.with_machine(|machine| backup.parts.next(&machine.store)) {
+            match store.replica.with_machine(|machine| backup.parts.next(&machine.inner)) {
                 Ok(Some(part)) => {
                     backup.pieces = part.into_pieces();
                     backup.encode_pieces();
@@ -130,6 +130,7 @@ impl Backups {
             }
         }
 
+        // Send at most one part, and keep the rest for the next request.
         let rest = backup.unsent_bytes.split_off(backup.unsent_bytes.len().min(MAX_PART_BYTES));
         let bytes = std::mem::replace(&mut backup.unsent_bytes, rest);
         Ok(Some(BackupPart { number: id, revision: backup.revision, bytes }))

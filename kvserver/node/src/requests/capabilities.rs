@@ -43,7 +43,9 @@ impl Router {
     fn members_not_supporting(&self, kinds: u32) -> Vec<Server> {
         let profiles = &self.peers.admission.profiles;
         let mut members = Vec::from_iter(self.engine.raft().members().all());
-        members.retain(|member| profiles.get(*member).is_none_or(|it| it.command_kinds < kinds));
+        members.retain(|member| {
+            profiles.get(*member).is_none_or(|profile| profile.command_kinds < kinds)
+        });
         members
     }
 }

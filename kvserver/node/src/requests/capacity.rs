@@ -137,26 +137,28 @@ impl Capacity {
     }
 
     pub(crate) fn disk_problem(&self) -> Option<String> {
-        self.wal.space().low.then(|| {
-            format!(
-                "the disk is nearly full: {} will accept writes again once another {} is free. \
-                 Delete keys and run `kv compact`, or free disk space",
-                self.me,
-                ByteSize(self.wal.missing_bytes()).display().iec()
-            )
-        })
+        if !self.wal.space().low {
+            return None;
+        }
+        Some(format!(
+            "the disk is nearly full: {} will accept writes again once another {} is free. \
+             Delete keys and run `kv compact`, or free disk space",
+            self.me,
+            ByteSize(self.wal.missing_bytes()).display().iec()
+        ))
     }
 
     pub(crate) fn memory_problem(&self, bytes: u64) -> Option<String> {
-        (bytes >= self.quota).then(|| {
-            format!(
-                "writes are rejected: the data and its history take {}, and the memory quota of {} \
-                 is {}. Delete keys and then run `kv compact`, or raise storage.memory-quota",
-                ByteSize(bytes).display().iec(),
-                self.me,
-                ByteSize(self.quota).display().iec()
-            )
-        })
+        if bytes < self.quota {
+            return None;
+        }
+        Some(format!(
+            "writes are rejected: the data and its history take {}, and the memory quota of {} \
+             is {}. Delete keys and then run `kv compact`, or raise storage.memory-quota",
+            ByteSize(bytes).display().iec(),
+            self.me,
+            ByteSize(self.quota).display().iec()
+        ))
     }
 
     pub(crate) fn member_problem(&self, bytes: u64) -> Option<String> {

@@ -81,10 +81,11 @@ impl Engine {
 
     /// Returns the index of the last applied entry.
     pub(crate) fn applied_index(&self) -> Index {
-        match &self.backend {
-            Backend::Store(server) => server.replica.with_log(|log| log.applied.0),
-            Backend::Lab(server) => server.with_machine(|_, (applied, _)| applied),
-        }
+        let (index, _term) = match &self.backend {
+            Backend::Store(server) => server.replica.with_log(|log| log.applied),
+            Backend::Lab(server) => server.with_machine(|_, applied| applied),
+        };
+        index
     }
 
     /// Refuses a request without processing it.

@@ -34,7 +34,8 @@ pub(crate) enum Epoch {
 
 /// The store, instrumented with metrics and restored from snapshot files.
 pub(crate) struct NodeMachine {
-    pub(crate) store: StoreMachine,
+    /// The store with its sessions and watchers. It is empty while the lab service runs.
+    pub(crate) inner: StoreMachine,
     pub(crate) epoch: Epoch,
     pub(crate) meter: Rc<Meter>,
     pub(crate) next_snapshot: NextSnapshot,
@@ -48,7 +49,7 @@ pub(crate) struct NodeMachine {
 
 impl AsMut<StoreMachine> for NodeMachine {
     fn as_mut(&mut self) -> &mut StoreMachine {
-        &mut self.store
+        &mut self.inner
     }
 }
 
@@ -56,17 +57,17 @@ impl Machine for NodeMachine {
     type Answer = EntryResult;
 
     fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> EntryResult {
-        self.migrate(entry.bytes);
+        self.select_service(entry.bytes);
         self.execute_entry(entry, Entry::decode(command), self.max_result_bytes)
     }
 
     fn apply(&mut self, entry: LogEntry<'_>, command: &[u8]) {
-        self.migrate(entry.bytes);
+        self.select_service(entry.bytes);
         self.execute_entry(entry, Entry::decode(command), NO_RESULTS);
     }
 
     fn skip(&mut self, entry: LogEntry<'_>) {
-        self.migrate(entry.bytes);
+        self.select_service(entry.bytes);
 
         // The replica skips the lab service's entries, because they have no request ID. Execute
         // them here: on the lab service before the migration, and on the store after it.
@@ -91,7 +92,7 @@ impl Machine for NodeMachine {
         log.machine.meter.metrics.restores.inc();
         if !log.machine.next_snapshot.is_loaded() {
             // Drop the current store before loading the snapshot, because both do not fit.
-            log.machine.store = StoreMachine::default();
+            log.machine.inner = StoreMachine::default();
         }
         let restored = match log.machine.next_snapshot.take(snap) {
             Some(DiskMachine::Store(restored)) => restored,
@@ -105,7 +106,7 @@ impl Machine for NodeMachine {
 
         log.executed = restored.executed;
         log.machine.epoch = Epoch::Store;
-        log.machine.store.replace_with(restored.machine);
+        log.machine.inner.replace_with(restored.machine);
         log.machine.publish_gauges();
         log.machine.meter.compaction.notify_one();
     }
@@ -114,12 +115,12 @@ impl Machine for NodeMachine {
 impl NodeMachine {
     /// Determines the service to which an entry belongs. At the migration entry, the store replaces
     /// the lab service and converts its data.
-    fn migrate(&mut self, entry: &[u8]) {
+    fn select_service(&mut self, entry: &[u8]) {
         match &mut self.epoch {
             Epoch::New if is_replica_entry(entry) => self.epoch = Epoch::Store,
             Epoch::New => self.epoch = Epoch::Lab(kvserver::Machine::default()),
             Epoch::Lab(machine) if is_replica_entry(entry) => {
-                self.store.replace_with(migrate(std::mem::take(machine), entry));
+                self.inner.replace_with(migrate(std::mem::take(machine), entry));
                 self.epoch = Epoch::Store;
             }
             _ => {}
@@ -129,30 +130,31 @@ impl NodeMachine {
     /// Updates the gauges. The listeners read `auth_enabled` to decide whether clients need a
     /// certificate.
     fn publish_gauges(&self) {
-        self.meter.metrics.etcd.leases.set(self.store.store.lease_count() as i64);
-        self.meter.metrics.auth_enabled.set(self.store.store.auth().enabled.into());
+        self.meter.metrics.etcd.leases.set(self.inner.store.lease_count() as i64);
+        self.meter.metrics.auth_enabled.set(self.inner.store.auth().enabled.into());
     }
 
     /// Returns read access to the keys and values.
     pub(crate) fn view(&self) -> &dyn DataView {
         match &self.epoch {
             Epoch::Lab(machine) => machine,
-            _ => &self.store,
+            _ => &self.inner,
         }
     }
 
     /// Records which request an entry without a session belongs to, and which keys it has changed
     /// since the revision `before`.
-    fn trace_write(&self, entry: LogEntry<'_>, operation: u64, before: Revision) {
+    fn trace_write(&self, entry: LogEntry<'_>, entry_hash: u64, before: Revision) {
         // Only the server that has accepted the request responds to it.
         if let Some((id, _)) = decode_entry(entry.bytes)
             && self.recorder.node() == Server(id.server).into()
         {
-            let event = KitEvent::WriteExecuted { op: id.op(), index: entry.index, operation };
+            let event =
+                KitEvent::WriteExecuted { op: id.op(), index: entry.index, operation: entry_hash };
             self.recorder.record(event.encode(), None, None);
         }
 
-        let store = &self.store.store;
+        let store = &self.inner.store;
         if store.revision() > before {
             for key in store.changed_at(store.revision()) {
                 let key = String::from_utf8_lossy(key).into_owned();
@@ -189,18 +191,18 @@ impl NodeMachine {
 
         // Execute the entry, and count the leases that it has granted or ended.
         let is_own_expiry = matches!(entry, Entry::Expiry { .. }) && self.meter.is_leader.get();
-        let lease_count = self.store.store.lease_count();
-        let revision = self.store.store.revision();
-        let answer = self.store.execute_within(log_entry.term, entry, max_result_bytes);
+        let leases_before = self.inner.store.lease_count();
+        let revision_before = self.inner.store.revision();
+        let answer = self.inner.execute_within(log_entry.term, entry, max_result_bytes);
         self.publish_gauges();
         self.meter.metrics.etcd.record_leases(
-            lease_count,
-            self.store.store.lease_count(),
+            leases_before,
+            self.inner.store.lease_count(),
             is_own_expiry,
         );
 
         if self.recorder.is_enabled() {
-            self.trace_execution(log_entry, session_call, &answer, revision);
+            self.trace_execution(log_entry, session_call, &answer, revision_before);
         }
         self.meter.record_execution(log_entry.index, kind, started_at);
         answer
@@ -222,7 +224,7 @@ impl NodeMachine {
         }
 
         // The judge does not model permissions. It can skip a denied request, which has no effect.
-        let is_denied = self.store.store.auth().enabled
+        let is_denied = self.inner.store.auth().enabled
             && matches!(answer, EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {}));
         let event = match (session_call, answer) {
             (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => {

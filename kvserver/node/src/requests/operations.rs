@@ -51,8 +51,8 @@ pub(crate) struct ClientIds {
 }
 
 impl ClientIds {
-    pub(crate) fn new(server: Server, host: &dyn Host) -> ClientIds {
-        let [clients, server] = client_ids(server.0);
+    pub(crate) fn new(me: Server, host: &dyn Host) -> ClientIds {
+        let [clients, server] = client_ids(me.0);
         let random_position = |ids: &RangeInclusive<u32>| {
             Cell::new(host.draw(0..=u64::from(ids.end() - ids.start())) as u32)
         };
@@ -70,10 +70,16 @@ impl ClientIds {
     /// around; an ID's previous owner is then told that the outcome of its operation is unknown.
     pub(crate) fn lease(&self) -> ClientIdLease {
         let returned = self.returned_ids.borrow_mut().pop_first();
-        let (client_id, last) =
-            returned.unwrap_or_else(|| (next_id(&self.clients, &self.next_client_position), 0));
-        // The clock may have been set back since then.
-        ClientIdLease { client_id, last_op: initial_op_number().max(last) }
+        match returned {
+            // Continue after the previous owner's operations even if the clock has been set back.
+            Some((client_id, last_op)) => {
+                ClientIdLease { client_id, last_op: initial_op_number().max(last_op) }
+            }
+            None => {
+                let client_id = next_id(&self.clients, &self.next_client_position);
+                ClientIdLease { client_id, last_op: initial_op_number() }
+            }
+        }
     }
 
     /// Assigns an ID that has not been used since this server started, for one operation of a client
@@ -146,7 +152,7 @@ pub(crate) async fn operate(
 
     // Execute the operation. If its outcome is unknown, it may still be in progress, so its ID is
     // not reused.
-    let executed = if is_write { Some(lab.executed(op)) } else { None };
+    let local_execution = if is_write { Some(lab.executed(op)) } else { None };
     let applied_before = engine.applied_index();
     let result = Box::pin(request_with_retries(engine, host, &request)).await;
     if result != Err(NodeError::Unknown) {
@@ -158,14 +164,14 @@ pub(crate) async fn operate(
         return Err(NodeError::TooLarge(VALUE_TOO_LONG_MESSAGE.to_owned()));
     }
 
-    let index = match executed {
-        Some(executed) => {
+    let index = match local_execution {
+        Some(execution) => {
             // Wait until this server has applied the write too, so that a later read from it sees
             // the write. That usually takes only one round trip.
-            let _ = timeout(LOCAL_EXECUTION_TIMEOUT, executed).await;
+            let _ = timeout(LOCAL_EXECUTION_TIMEOUT, execution).await;
             engine.applied_index()
         }
-        // The leader had applied at least up to this index.
+        // For a read, the leader had applied at least up to this index.
         None => applied_before,
     };
     Ok(OperationResult { outcome, index })
@@ -178,6 +184,7 @@ async fn operate_store(
     caller: &Caller,
     call: KvCall,
 ) -> Result<OperationResult, NodeError> {
+    // The size check and the metrics take a whole request. Its operation ID is a placeholder.
     let request = Request { op: Op { client_id: 0, op_id: 0 }, call };
     request.check_size().map_err(|error| NodeError::TooLarge(error.to_string()))?;
 

@@ -98,7 +98,7 @@ impl Router {
                     return Ok(engine.with_data(|machine| read_local(machine, read_info)));
                 }
                 Ok(ReadTarget::Leader(leader)) if !was_forwarded => {
-                    let moved = async {
+                    let leader_changed = async {
                         while engine.raft().state().leader_id == Some(leader) {
                             engine.raft().moved().await;
                         }
@@ -106,7 +106,7 @@ impl Router {
                     let request = Box::pin(read_remote(self.peers.get(leader)?));
                     let response = tokio::select! {
                         answer = request => answer.unwrap_or(Err(NodeError::NoLeader)),
-                        () = moved => Err(NodeError::NoLeader),
+                        () = leader_changed => Err(NodeError::NoLeader),
                     };
                     if response != Err(NodeError::NoLeader) {
                         return response;

@@ -51,14 +51,19 @@ impl StoreServer {
             let budget = if hold.is_some() { STEP } else { FIRST_STEP };
             let step = self.with_store(|store| scan.step(copy.unwrap_or(store), budget));
             self.check_result_size(scan.bytes())?;
-            if let Some(answer) = step.transpose() {
-                return Ok(answer);
+            match step {
+                Ok(Some(answer)) => return Ok(Ok(answer)),
+                Err(error) => return Ok(Err(error)),
+                Ok(None) => {}
             }
 
             // Keep the store from freeing the scan's revision, and let other tasks run.
-            let take_hold = || self.replica.with_log(|log| log.machine.store.store.hold());
+            let take_hold = || self.replica.with_log(|log| log.machine.inner.store.hold());
             let hold = hold.get_or_insert_with(take_hold);
-            self.replica.pacer.collect(scan.pair_count() >= LARGE_RESULT, &mut permit).await;
+            self.replica
+                .pacer
+                .next_turn_to_collect(scan.pair_count() >= LARGE_RESULT, &mut permit)
+                .await;
             if !self.with_store(|store| store.has_hold(hold)) {
                 // The leader's snapshot has replaced the store. Clients retry after this error.
                 return Err(NodeError::Busy);
@@ -81,7 +86,8 @@ impl StoreServer {
         }
 
         let mut permit = None;
-        self.replica.pacer.collect(true, &mut permit).await;
+        let is_large = true;
+        self.replica.pacer.next_turn_to_collect(is_large, &mut permit).await;
         Ok(permit)
     }
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// The number of samples that the timeline takes per maximum age. A revision therefore outlives its
 /// age limit by at most the limit divided by this number, or by one `INTERVAL`.
-const STEPS_PER_AGE: u32 = 10;
+const SAMPLES_PER_AGE: u32 = 10;
 /// The interval at which each task in this module checks for work.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How many changes are freed before other tasks can run; about a millisecond of work.
@@ -25,7 +25,15 @@ const CHANGES_PER_STEP: usize = 1_000;
 
 /// The revisions that were current at earlier times.
 #[derive(Default)]
-struct Timeline(VecDeque<(Duration, Revision)>);
+struct Timeline {
+    /// Oldest first.
+    samples: VecDeque<Sample>,
+}
+
+struct Sample {
+    time: Duration,
+    revision: Revision,
+}
 
 impl Timeline {
     /// Notes the current revision. Returns the latest one known to have been current at least
@@ -36,17 +44,18 @@ impl Timeline {
         revision: Revision,
         max_age: Duration,
     ) -> Option<Revision> {
-        if self.0.back().is_none_or(|(time, _)| now - *time >= max_age / STEPS_PER_AGE) {
-            self.0.push_back((now, revision));
+        if self.samples.back().is_none_or(|sample| now - sample.time >= max_age / SAMPLES_PER_AGE) {
+            self.samples.push_back(Sample { time: now, revision });
         }
-        let expired_count = self.0.iter().take_while(|(time, _)| now - *time >= max_age).count();
+        let expired_count =
+            self.samples.iter().take_while(|sample| now - sample.time >= max_age).count();
         if expired_count == 0 {
             return None;
         }
 
         // Keep only the latest of the expired samples.
-        self.0.drain(..expired_count - 1);
-        self.0.front().map(|(_, revision)| *revision)
+        self.samples.drain(..expired_count - 1);
+        self.samples.front().map(|sample| sample.revision)
     }
 }
 
@@ -61,20 +70,20 @@ impl Router {
             // If the store is full, abandon idle backups that hold on to compacted revisions.
             if self.engine.capacity.is_reached(self.engine.total_bytes()) {
                 self.backups
-                    .release_compacted(replica.with_log(|log| log.machine.store.store.compacted()));
+                    .release_compacted(replica.with_log(|log| log.machine.inner.store.compacted()));
             }
 
             // Drop a store that a snapshot has replaced, on another thread.
-            if let Some(store) = replica.with_log(|log| log.machine.store.replaced_store.take()) {
+            if let Some(store) = replica.with_log(|log| log.machine.inner.replaced_store.take()) {
                 // Fails only during shutdown.
                 let _ = run_blocking(move || drop(store)).await;
             }
 
             // Wake the watchers and free the revisions in steps, while any are left.
-            while replica.with_log(|log| log.machine.store.rechecks.wake(FIRST_STEP)) {
-                replica.pacer.turn().await;
+            while replica.with_log(|log| log.machine.inner.rechecks.wake(FIRST_STEP)) {
+                replica.pacer.next_turn().await;
             }
-            while replica.with_log(|log| log.machine.store.store.free_memory(CHANGES_PER_STEP)) {
+            while replica.with_log(|log| log.machine.inner.store.free_memory(CHANGES_PER_STEP)) {
                 tokio::task::yield_now().await;
             }
         }
@@ -84,7 +93,7 @@ impl Router {
     /// compaction.
     pub(super) async fn free_memory_if_full(&self, store: &StoreServer) {
         while self.engine.capacity.is_reached(self.engine.data_bytes())
-            && store.replica.with_log(|log| log.machine.store.store.free_memory(CHANGES_PER_STEP))
+            && store.replica.with_log(|log| log.machine.inner.store.free_memory(CHANGES_PER_STEP))
         {
             tokio::task::yield_now().await;
         }
@@ -118,6 +127,8 @@ impl Router {
         loop {
             tokio::time::sleep(INTERVAL).await;
             let Ok(server) = self.store() else { continue };
+
+            // Apply the stricter of the two limits, unless it compacts nothing new.
             let cutoff = server.with_store(|store| {
                 let age_cutoff = settings
                     .max_history_age
@@ -158,7 +169,7 @@ mod tests {
                     "{retained_seconds} s are kept after {now} s"
                 );
             }
-            assert!(timeline.0.len() <= 12);
+            assert!(timeline.samples.len() <= 12);
         }
     }
 }

@@ -25,13 +25,12 @@ use crate::requests::engine::{Backend, Engine};
 use crate::requests::node_machine::Epoch;
 use crate::requests::store_server::StoreServer;
 use crate::settings::Settings;
-use crate::storage::disk_machine::{NextSnapshot, rebuild_machine};
+use crate::storage::disk_machine::{NextSnapshot, has_no_file, rebuild_machine, snapshot_members};
 use crate::storage::replay::migration_entry_index;
 use kv_cluster::protocol::Disk;
 use labrpc::schema::Event;
 use labrpc::system::run_blocking;
 use labrpc::{Host, context, refuse};
-use raft::core::reserved::split_snapshot;
 use raft::core::{
     AppendArgs, AppendReply, Index, InstallArgs, InstallReply, Role, Server, Snap, TimeoutArgs,
     TimeoutReply, VoteArgs, VoteReply, Write,
@@ -81,7 +80,7 @@ impl Snapshotter {
         // A snapshot whose file is written, but which Raft does not know of yet.
         let mut pending_snapshot: Option<Descriptor> = None;
         let mut last_reclaim = Instant::now();
-        let mut last_error = String::new();
+        let mut logged_error = None;
         let mut trimmed_at_bytes = 0;
 
         loop {
@@ -97,19 +96,19 @@ impl Snapshotter {
 
             // A snapshot is urgent if it was requested, or if the disk is nearly full: only a
             // snapshot frees the space of deleted data.
-            let is_low = wal.space().low
+            let can_reclaim = wal.space().low
                 && engine.raft().state().commit_index > engine.raft().snapshot_index();
-            let should_reclaim = is_low && last_reclaim.elapsed() > MIN_RECLAIM_INTERVAL;
+            let should_reclaim = can_reclaim && last_reclaim.elapsed() > MIN_RECLAIM_INTERVAL;
             if should_reclaim {
                 last_reclaim = Instant::now();
             }
             let is_urgent = *requested.borrow() || should_reclaim;
 
-            let unneeded = self.last_unneeded_entry(&mut trimmed_at_bytes);
+            let last_unneeded = self.last_unneeded_entry(&mut trimmed_at_bytes);
             if let Some(descriptor) = &pending_snapshot
                 && (is_urgent
                     || wal.is_space_short()
-                    || descriptor.index <= unneeded
+                    || descriptor.index <= last_unneeded
                     || self.can_compact(descriptor.index))
             {
                 // Pass the snapshot that was written earlier to Raft, which compacts its log.
@@ -118,7 +117,7 @@ impl Snapshotter {
                 pending_snapshot = None;
             } else if pending_snapshot.is_none() && (is_urgent || self.is_due()) {
                 // Write a snapshot. It stays pending while followers may need the earlier entries.
-                self.trim(unneeded);
+                self.trim(last_unneeded);
                 match self.take_snapshot_with_log_limit().await {
                     Ok(None) => {
                         requested.send_replace(false);
@@ -128,19 +127,19 @@ impl Snapshotter {
                             return self.restart_from(descriptor).await;
                         }
                         pending_snapshot = Some(descriptor);
-                        last_error.clear();
+                        logged_error = None;
                     }
                     Err(error) => {
                         let error = error.to_string();
-                        if last_error != error {
+                        if logged_error.as_ref() != Some(&error) {
                             tracing::warn!("cannot take a snapshot; retrying: {error}");
-                            last_error = error;
+                            logged_error = Some(error);
                         }
                         tokio::time::sleep(Duration::from_secs(1)).await;
                     }
                 }
             } else {
-                self.trim(unneeded);
+                self.trim(last_unneeded);
             }
         }
     }
@@ -194,13 +193,8 @@ impl Snapshotter {
         let (_, is_leader) = raft.get_state();
         let is_responding_follower =
             |peer: &PeerInfo| is_leader && self.host.now() < peer.at + FOLLOWER_TIMEOUT;
-        match raft
-            .heard()
-            .into_values()
-            .filter(is_responding_follower)
-            .map(|peer| peer.matched)
-            .min()
-        {
+        let followers = raft.heard().into_values().filter(is_responding_follower);
+        match followers.map(|peer| peer.matched).min() {
             Some(matched) if matched < unneeded => {
                 matched.max(wal.tail_start(self.max_backlog_bytes())).min(unneeded)
             }
@@ -227,27 +221,24 @@ impl Snapshotter {
     /// leader started from, which has no file. Raft does not accept a second snapshot at the same
     /// index, and there is no later index.
     async fn is_stuck(&self, index: Index) -> bool {
-        let is_stuck = || {
+        let is_blocked = || {
             let state = self.engine.raft().state();
             let is_fileless =
                 self.fileless_snapshot.as_ref().is_some_and(|snapshot| index <= snapshot.index);
             is_fileless && state.role == Role::Leader && state.commit_index <= index
         };
-        if is_stuck() {
-            // The leader may have only just been elected.
+        if is_blocked() {
+            // Check again after a while, because the leader may have only just been elected.
             tokio::time::sleep(COMMIT_TIMEOUT).await;
         }
-        is_stuck()
+        is_blocked()
     }
 
     /// Restarts this server from a file that holds the snapshot it originally started from.
     async fn restart_from(&self, mut descriptor: Descriptor) {
         let mut wal = self.engine.wal.clone();
-        descriptor.members = self
-            .fileless_snapshot
-            .as_ref()
-            .and_then(|snapshot| split_snapshot(&snapshot.data).0)
-            .map(Box::new);
+        descriptor.members =
+            self.fileless_snapshot.as_ref().and_then(snapshot_members).map(Box::new);
 
         let upto = descriptor.index;
         tracing::info!(upto, "restarting to provide a snapshot that another server needs");
@@ -305,7 +296,7 @@ impl Snapshotter {
         // Collect each part on this thread, and write it on another.
         let snapshots = self.engine.wal.snapshots();
         let mut file = run_blocking(move || snapshots.begin()).await??;
-        while let Some(part) = store.replica.with_machine(|machine| parts.next(&machine.store))? {
+        while let Some(part) = store.replica.with_machine(|machine| parts.next(&machine.inner))? {
             file = run_blocking(move || part.write(&mut file).map(|()| file)).await??;
         }
         let descriptor = run_blocking(move || file.finish(index, term)).await??;
@@ -342,10 +333,11 @@ impl Snapshotter {
             let mut index = commit_index.min(saved.log.last_index());
             // From the migration entry on, a snapshot would contain the store, which the lab
             // service cannot read.
-            if is_lab && migration_entry_index(&saved.log) > 0 {
-                index = index.min(migration_entry_index(&saved.log) - 1);
+            if is_lab && let Some(migration_index) = migration_entry_index(&saved.log) {
+                index = index.min(migration_index - 1);
             }
-            if index <= saved.log.base().0 {
+            let (snapshot_index, _) = saved.log.base();
+            if index <= snapshot_index {
                 return Ok(None);
             }
 
@@ -370,14 +362,9 @@ impl Snapshotter {
     }
 }
 
-/// Whether a snapshot exists only in its leader's process, without a file.
-pub(crate) fn has_no_file(data: &[u8]) -> bool {
-    let (_, descriptor) = split_snapshot(data);
-    descriptor.is_empty()
-}
-
 /// Intercepts Raft requests from other servers, so that a snapshot's file is on this server before
-/// Raft receives the snapshot.
+/// Raft receives the snapshot. To keep a request from Raft, a handler awaits [`refuse`], which ends
+/// the call and never returns.
 #[derive(Clone)]
 pub(crate) struct RaftInterceptor(Rc<InterceptorState>);
 
@@ -419,7 +406,7 @@ impl RaftInterceptor {
     }
 
     /// Starts fetching a snapshot file from `leader`, unless a transfer is already in progress.
-    fn fetch(&self, leader: Server, data: &[u8]) {
+    fn start_fetching(&self, leader: Server, data: &[u8]) {
         if self.is_fetching.get() {
             return;
         }
@@ -427,7 +414,7 @@ impl RaftInterceptor {
         let interceptor = self.clone();
         let data = data.to_vec();
         self.host.spawn(Box::pin(async move {
-            if let Err(error) = interceptor.fetch_now(leader, &data).await {
+            if let Err(error) = interceptor.fetch(leader, &data).await {
                 tracing::warn!("cannot fetch a snapshot from {leader} yet: {error}");
             }
             interceptor.is_fetching.set(false);
@@ -436,7 +423,7 @@ impl RaftInterceptor {
 
     /// Fetches the file of the snapshot whose descriptor is `data`, and prepares it for Raft's next
     /// attempt to install the snapshot.
-    async fn fetch_now(&self, leader: Server, data: &[u8]) -> io::Result<()> {
+    async fn fetch(&self, leader: Server, data: &[u8]) -> io::Result<()> {
         let InterceptorState { peers, engine, next_snapshot, .. } = &**self;
         let snapshots = engine.wal.snapshots();
         let leader_client =
@@ -505,9 +492,9 @@ impl RaftRpc for RaftInterceptor {
         let is_needed = args.last_index > self.engine.raft().state().commit_index;
         // Another leader's snapshot for the same index has a different file.
         let has_file =
-            !has_no_file(&args.data) && self.next_snapshot.is(args.last_index, &args.data);
+            !has_no_file(&args.data) && self.next_snapshot.matches(args.last_index, &args.data);
         if is_needed && !has_file {
-            self.fetch(args.leader, &args.data);
+            self.start_fetching(args.leader, &args.data);
             // Raft treats the message as lost, and the leader resends it with its next heartbeat.
             refuse(ErrorKind::WouldBlock, "the snapshot file has not arrived yet".to_owned()).await
         }

@@ -39,6 +39,8 @@ pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_WAIT: Duration = Duration::from_secs(10);
 /// The maximum number of waiting requests.
 const MAX_PENDING_REQUESTS: usize = 10_000;
+/// The delay between attempts to get a read to the leader.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The interval between attempts to announce this server's start.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -142,27 +144,29 @@ struct Arrival {
 }
 
 impl StoreServer {
-    /// Starts the store of server `me` on a Raft server that uses `store` as its disk.
+    /// Starts the store of server `me` on a Raft server that uses `storage` as its disk.
     pub(crate) fn start(
         host: Rc<dyn Host>,
         me: Server,
         connections: StoreConnections,
         config: Config,
-        store: Box<dyn Store>,
+        storage: Box<dyn Store>,
         machine: NodeMachine,
         capacity: Rc<Capacity>,
     ) -> Result<StoreServer, StartError> {
         let StoreConnections { raft, replicas, leases, kv } = connections;
-        let start_raft = |deliver| Raft::start_from(host.clone(), me, raft, config, store, deliver);
+        let start_raft =
+            |deliver| Raft::start_from(host.clone(), me, raft, config, storage, deliver);
         let replica = Replica::start(host.clone(), me, replicas, machine, start_raft)?;
 
         if !raft::can_read() {
             replica.confirm_by_entries();
         }
         replica.pacer.set_max_result_bytes(capacity.max_result_bytes);
-        let (space, backlog) = (capacity.clone(), capacity.clone());
+        let space = capacity.clone();
+        let backlog = capacity.clone();
         replica.set_space_checks(
-            move |machine, command| space.admits(command, machine.store.store.bytes()),
+            move |machine, command| space.admits(command, machine.inner.store.bytes()),
             move |commit_index| backlog.has_backlog(commit_index),
         );
 
@@ -186,12 +190,12 @@ impl StoreServer {
     }
 
     pub(crate) fn with_store<T>(&self, f: impl FnOnce(&kv_store::Store) -> T) -> T {
-        self.replica.with_machine(|machine| f(&machine.store.store))
+        self.replica.with_machine(|machine| f(&machine.inner.store))
     }
 
     /// Encodes a request, with its caller if the cluster has ever had users. Earlier versions
     /// cannot decode a caller, but no member runs one once a user has been created.
-    fn encode(&self, caller: &Caller, entry: Entry) -> Vec<u8> {
+    fn encode_request(&self, caller: &Caller, entry: Entry) -> Vec<u8> {
         let includes_caller =
             *caller != Caller::Anonymous && self.with_store(|store| store.auth().is_used());
         encode(&if includes_caller { Entry::As(caller.clone(), Box::new(entry)) } else { entry })
@@ -248,11 +252,11 @@ impl StoreServer {
         key: &[u8],
     ) -> Result<Option<Box<TracedRequest>>, RequestError> {
         let Some(traced) = self.replica.trace_get() else { return Ok(None) };
-        let get = |key| Request { op: traced.op, call: KvCall::Get { key } };
-        let mut request = get(String::from_utf8_lossy(key).into_owned());
+        let get_request = |key| Request { op: traced.op, call: KvCall::Get { key } };
+        let mut request = get_request(String::from_utf8_lossy(key).into_owned());
         // The key does not matter for the confirmation, so omit one that is too long.
         if request.check_size().is_err() {
-            request = get(String::new());
+            request = get_request(String::new());
         }
 
         let deadline = self.host.now() + LEADER_TIMEOUT;
@@ -342,14 +346,17 @@ impl StoreServer {
         }
         let result =
             self.execute_write(caller, Entry::Numbered(request.op, request.call), deadline).await;
-        result.map_or(not_applied(Refusal::Busy), to_response)
+        match result {
+            Some(result) => to_response(result),
+            None => not_applied(Refusal::Busy),
+        }
     }
 
     /// Serves a get on the leader, forwarding it there if necessary. A follower could serve the
     /// read itself, but then the trace would not show that leadership was confirmed.
     async fn get(&self, caller: &Caller, request: Request, deadline: Duration) -> Response {
         loop {
-            let moved = self.replica.raft().moved();
+            let state_changed = self.replica.raft().moved();
             match self.replica.raft().state().leader_id {
                 Some(leader) if leader == self.me => {
                     match self.read_as_leader(caller, request.call.key(), deadline).await {
@@ -361,7 +368,7 @@ impl StoreServer {
                     self.record(Event::GetFwd { op: request.op, to: leader });
                     let term = self.replica.raft().state().term;
                     let forwarded = self.peers[&leader].forward(&request, deadline);
-                    match select(pin!(forwarded), pin!(moved)).await {
+                    match select(pin!(forwarded), pin!(state_changed)).await {
                         Either::Left((Some(Response::Done(outcome)), _)) => {
                             return Response::Done(outcome);
                         }
@@ -387,7 +394,7 @@ impl StoreServer {
             }
             until(
                 &*self.host,
-                deadline.min(self.host.now() + ANNOUNCE_INTERVAL),
+                deadline.min(self.host.now() + RETRY_DELAY),
                 self.replica.raft().moved(),
             )
             .await;
@@ -448,7 +455,7 @@ impl StoreServer {
             _ => None,
         };
 
-        let entry = self.encode(caller, Entry::Command(command));
+        let entry = self.encode_request(caller, Entry::Command(command));
         if entry.len() > MAX_REQUEST_BYTES {
             return Err(protocol::NodeError::TooLarge(format!(
                 "the request is {} bytes, but the limit is {MAX_REQUEST_BYTES}; split it",
@@ -479,6 +486,7 @@ impl StoreServer {
 
     /// Executes a read-only operation linearizably, without a log entry.
     async fn read_only(&self, caller: &Caller, operation: &Operation) -> StoreResult<Answer> {
+        // The operation may read many keys, so the trace names none.
         let traced = self.begin_get(&[]).await.map_err(to_client_error)?;
         self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
         let requirement = Requirement::Operation(operation);
@@ -487,8 +495,11 @@ impl StoreServer {
         }
 
         let answer = self.scan(operation.clone(), None).await?;
-        answer.iter().try_for_each(check_message_size)?;
-        finish_get(traced, || read_outcome(&answer, false));
+        if let Ok(answer) = &answer {
+            check_message_size(answer)?;
+        }
+        let is_one_key = false;
+        finish_get(traced, || read_outcome(&answer, is_one_key));
         Ok(answer)
     }
 
@@ -524,7 +535,7 @@ impl StoreServer {
         {
             return KvOutcome::Failed {};
         }
-        KvOutcome::Value { value: self.replica.with_machine(|machine| machine.store.text(key)) }
+        KvOutcome::Value { value: self.replica.with_machine(|machine| machine.inner.text(key)) }
     }
 
     /// Sends a write of the labs' protocol through the log. Returns `None` if the waiting writes
@@ -535,7 +546,7 @@ impl StoreServer {
         entry: Entry,
         deadline: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
-        let entry = self.encode(caller, entry);
+        let entry = self.encode_request(caller, entry);
         let _bytes = self.reserve_bytes(&entry)?;
         let accept_by = self.host.now() + LEADER_TIMEOUT;
         let result = self.replica.execute_until(&entry, accept_by, deadline).await;

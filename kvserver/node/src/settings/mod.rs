@@ -133,7 +133,9 @@ impl Settings {
         // The first call probes the student's code, which must happen before other threads start.
         raft::can_read();
         let tls = self.tls.clone().map(Tls::open).transpose()?;
-        tls.iter().try_for_each(|tls| tls.check_server(self.me))?;
+        if let Some(tls) = &tls {
+            tls.check_server(self.me)?;
+        }
         Ok(tls)
     }
 
@@ -173,7 +175,8 @@ impl Settings {
         }
     }
 
-    /// The service's own snapshots are disabled, because this crate takes the snapshots.
+    /// Returns the limits of the lab service. Its own snapshots are disabled, because this crate
+    /// takes the snapshots.
     pub(crate) fn limits(&self) -> Limits {
         Limits { waiting: 10_000, log_bytes: None, ..Limits::default() }
     }

@@ -3,7 +3,7 @@
 use crate::settings::Service;
 use crate::storage::directory::DataDir;
 use raft::core::Server;
-use std::io::{self};
+use std::io;
 
 /// An operation that creates a cluster in a data directory. While its marker file exists, the data
 /// is incomplete and no server may use it.

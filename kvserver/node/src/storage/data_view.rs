@@ -19,9 +19,9 @@ const MAX_PAGE_PAIRS: u32 = 16_384;
 pub(crate) trait DataView {
     /// Returns the value of a key as text; empty if the key does not exist.
     fn value(&self, key: &str) -> String;
-    /// Passes the pairs with this prefix after key `after` to `take`, in key order, until `take`
+    /// Passes the pairs with this prefix after key `after` to `visit`, in key order, until `visit`
     /// returns false.
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool);
+    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, visit: &mut dyn FnMut(Pair) -> bool);
     /// Returns the number of keys.
     fn count(&self) -> u64;
     /// Returns the revision of the last write; 0 for a service without revisions.
@@ -79,7 +79,11 @@ impl DataView for StoreMachine {
     }
 
     fn scan(&self, prefix: &[u8], after: Option<&[u8]>, visit: &mut dyn FnMut(Pair) -> bool) {
-        self.store.scan(&keys_after(prefix, after)).all(visit);
+        for pair in self.store.scan(&keys_after(prefix, after)) {
+            if !visit(pair) {
+                return;
+            }
+        }
     }
 
     fn count(&self) -> u64 {
@@ -125,15 +129,22 @@ pub(crate) fn pairs_at(
     })
 }
 
+/// The pairs of one page.
+struct PagePairs {
+    pairs: Vec<Pair>,
+    /// Whether further pairs follow.
+    more: bool,
+}
+
 /// Returns the next pairs that satisfy `is_visible`: at most `limit` pairs, totalling about one
-/// page. Also returns whether there are more.
+/// page.
 fn take_page(
     machine: &dyn DataView,
     prefix: &[u8],
     after: Option<&[u8]>,
     limit: u32,
     is_visible: impl Fn(&Pair) -> bool,
-) -> (Vec<Pair>, bool) {
+) -> PagePairs {
     let mut pairs = Vec::new();
     let mut bytes = 0;
     let mut more = false;
@@ -149,7 +160,7 @@ fn take_page(
         pairs.push(pair);
         true
     });
-    (pairs, more)
+    PagePairs { pairs, more }
 }
 
 /// Returns the next pairs with this prefix after key `after`.
@@ -160,7 +171,7 @@ pub(crate) fn pairs(
     limit: u32,
     read_info: ReadInfo,
 ) -> Pairs {
-    let (pairs, more) = take_page(machine, prefix, after, limit, |_| true);
+    let PagePairs { pairs, more } = take_page(machine, prefix, after, limit, |_| true);
     Pairs { pairs, more, revision: machine.revision(), how: read_info }
 }
 
@@ -175,7 +186,7 @@ pub(crate) fn page(
     read_info: ReadInfo,
 ) -> Page {
     let after = after.map(str::as_bytes);
-    let (pairs, more) = take_page(machine, prefix.as_bytes(), after, limit, |pair| {
+    let PagePairs { pairs, more } = take_page(machine, prefix.as_bytes(), after, limit, |pair| {
         pair.text().is_some_and(|(_, value)| !value.is_empty())
     });
     let texts = pairs.iter().filter_map(Pair::text);

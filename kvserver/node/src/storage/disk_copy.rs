@@ -33,7 +33,8 @@ impl DiskCopy {
     pub(crate) async fn get(&self, wal: &Wal) -> LoadResult {
         // Start loading, unless an earlier call has. All callers wait for the same future.
         let start = || {
-            let (disk, snapshots) = (wal.reader(), wal.snapshots());
+            let disk = wal.reader();
+            let snapshots = wal.snapshots();
             let copy = run_blocking(move || load(&disk, &snapshots));
             async { Ok(Rc::new(copy.await??)) }.boxed_local().shared()
         };
@@ -62,7 +63,7 @@ impl DiskCopy {
 /// Rebuilds the state machine from the snapshot and the committed entries after it.
 fn load(disk: &DiskReader, snapshots: &Snapshots) -> io::Result<DiskState> {
     let (saved, entries, committed) = disk.read_lazily().map_err(io::Error::other)?;
-    let mut applied = saved.log.base().0;
+    let (mut applied, _) = saved.log.base();
     let mut machine = rebuild_machine(&saved, applied, snapshots)?;
     let read = entries.read(|index, entry| {
         if index <= committed {

@@ -15,7 +15,7 @@ use kvserver::Machine;
 use labrpc::schema::state_digest;
 use labrpc::system::run_blocking;
 use raft::core::reserved::{is_reserved, split_snapshot};
-use raft::core::{Entry, Index, Saved, Snap};
+use raft::core::{Entry, Index, Membership, Saved, Snap};
 use raft_wal::{Descriptor, Snapshots};
 use std::cell::RefCell;
 use std::io::{self, BufRead, BufReader, Write};
@@ -30,6 +30,12 @@ pub(crate) enum DiskMachine {
     New,
     Lab(Machine),
     Store(Box<Log<StoreMachine>>),
+}
+
+/// A snapshot with the state machine that it contains.
+pub(crate) struct LoadedSnapshot {
+    pub(crate) snap: Snap,
+    pub(crate) machine: DiskMachine,
 }
 
 /// The next snapshot that Raft will deliver to the service, with its state machine loaded in
@@ -48,13 +54,14 @@ struct ReadySnapshot {
 }
 
 impl NextSnapshot {
-    pub(crate) fn new(snapshots: Snapshots, first: Option<(Snap, DiskMachine)>) -> NextSnapshot {
-        let first = first.map(|(snap, machine)| ReadySnapshot { snap, machine: Some(machine) });
+    pub(crate) fn new(snapshots: Snapshots, first: Option<LoadedSnapshot>) -> NextSnapshot {
+        let first = first
+            .map(|LoadedSnapshot { snap, machine }| ReadySnapshot { snap, machine: Some(machine) });
         NextSnapshot { snapshots, next: Rc::new(RefCell::new(first)) }
     }
 
     /// Whether the next snapshot has this index and data.
-    pub(crate) fn is(&self, index: Index, data: &[u8]) -> bool {
+    pub(crate) fn matches(&self, index: Index, data: &[u8]) -> bool {
         let next = self.next.borrow();
         next.as_ref().is_some_and(|next| next.snap.index == index && next.snap.data == data)
     }
@@ -66,7 +73,8 @@ impl NextSnapshot {
     /// Makes a snapshot whose file has arrived the next one. Loads it on another thread, unless it
     /// takes more than `max_bytes`.
     pub(crate) async fn prepare(&self, descriptor: Descriptor, max_bytes: u64) -> io::Result<()> {
-        let (snap, snapshots) = (descriptor.to_snap(), self.snapshots.clone());
+        let snap = descriptor.to_snap();
+        let snapshots = self.snapshots.clone();
         // Free the previous snapshot's machine. If Raft still delivers it, it is loaded again.
         let previous = self.next.borrow_mut().as_mut().and_then(|next| next.machine.take());
         let loaded = run_blocking(move || {
@@ -87,7 +95,7 @@ impl NextSnapshot {
     pub(crate) fn take(&self, delivered: &Snap) -> Option<DiskMachine> {
         let ReadySnapshot { snap, machine } = self.next.take()?;
         // Raft strips the membership from the data before it delivers a snapshot.
-        let data = split_snapshot(&snap.data).1;
+        let (_, data) = split_snapshot(&snap.data);
         if (snap.index, snap.term, data) != (delivered.index, delivered.term, &delivered.data) {
             return None;
         }
@@ -97,6 +105,18 @@ impl NextSnapshot {
             loaded.unwrap_or_else(|error| panic!("cannot load the snapshot: {error}"))
         }))
     }
+}
+
+/// Returns the membership that Raft has stored in a snapshot, if there is one.
+pub(crate) fn snapshot_members(snap: &Snap) -> Option<Membership> {
+    let (members, _) = split_snapshot(&snap.data);
+    members
+}
+
+/// Whether a snapshot exists only in its leader's process, without a file.
+pub(crate) fn has_no_file(data: &[u8]) -> bool {
+    let (_, descriptor) = split_snapshot(data);
+    descriptor.is_empty()
 }
 
 /// Converts the state of the lab service to a store. `entry` is the migration entry, which contains
@@ -221,7 +241,8 @@ pub(crate) fn rebuild_machine(
     };
 
     // After a crash, the log may still contain entries that the snapshot covers.
-    let covered = saved.snap.as_ref().map_or(0, |snap| snap.index).max(saved.log.base().0);
+    let (base_index, _) = saved.log.base();
+    let covered = saved.snap.as_ref().map_or(0, |snap| snap.index).max(base_index);
     for index in covered + 1..=upto {
         if let Some(entry) = saved.log.entry(index) {
             machine.replay(index, entry);

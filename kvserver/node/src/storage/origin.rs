@@ -19,20 +19,31 @@ use crate::settings::Settings;
 use crate::storage::directory::{DataDir, ignore_not_found};
 use raft_wal::FileId;
 use raft_wal::replace;
-use std::io::{self};
+use serde::{Deserialize, Serialize};
+use std::io;
 
 /// The maximum number of starts stored in the file.
 const MAX_STARTS: usize = 100;
 const FILE: &str = "origin";
+
+/// One start of a server. Two clones of a disk count the same starts, but draw different nonces.
+///
+/// Invariant: the order of the fields never changes, because handshakes contain them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Start {
+    /// How many times the server had started from this disk, including this time.
+    pub(crate) number: u32,
+    /// A random number drawn at this start.
+    pub(crate) nonce: u64,
+}
 
 /// The history of a data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Origin {
     /// Files whose inodes must not have changed, if they still exist.
     files: Vec<(String, FileId)>,
-    /// The server's most recent starts, oldest first: the number of each, and a random number drawn
-    /// at that start. Two clones of a disk count the same starts, but draw different numbers.
-    pub(crate) starts: Vec<(u32, u64)>,
+    /// The server's most recent starts, oldest first.
+    pub(crate) starts: Vec<Start>,
     /// The last start that ended in a clean shutdown. Everything that the server had acknowledged
     /// by then is in this directory.
     last_clean_shutdown: Option<u32>,
@@ -56,8 +67,9 @@ impl Origin {
                 let id = FileId { inode: inode.parse().ok()?, born: birth_time.parse().ok()? };
                 self.files.push((name.to_owned(), id));
             }
-            ["start", start, nonce] => {
-                self.starts.push((start.parse().ok()?, u64::from_str_radix(nonce, 16).ok()?));
+            ["start", number, nonce] => {
+                let number = number.parse().ok()?;
+                self.starts.push(Start { number, nonce: u64::from_str_radix(nonce, 16).ok()? });
             }
             ["stopped", start] => self.last_clean_shutdown = Some(start.parse().ok()?),
             _ => return None,
@@ -70,8 +82,8 @@ impl Origin {
         for (name, FileId { inode, born }) in &self.files {
             text += &format!("file {name} {inode} {born}\n");
         }
-        for (start, nonce) in &self.starts {
-            text += &format!("start {start} {nonce:016x}\n");
+        for Start { number, nonce } in &self.starts {
+            text += &format!("start {number} {nonce:016x}\n");
         }
         if let Some(start) = self.last_clean_shutdown {
             text += &format!("stopped {start}\n");
@@ -88,8 +100,11 @@ impl Origin {
     /// Replaces the file with a new one that contains its own identity.
     fn write(&mut self, dir: &DataDir) -> io::Result<()> {
         self.files.retain(|(name, _)| name != FILE);
-        replace(&*dir.folder, FILE, |new| {
-            self.files.extend(dir.folder.identity(new)?.map(|id| (FILE.to_owned(), id)));
+        replace(&*dir.folder, FILE, |temporary_name| {
+            // The new file keeps its identity when it is renamed.
+            if let Some(id) = dir.folder.identity(temporary_name)? {
+                self.files.push((FILE.to_owned(), id));
+            }
             Ok(self.encode())
         })
     }
@@ -126,13 +141,8 @@ pub(crate) fn check(dir: &DataDir, settings: &Settings) -> Result<(), StartError
     )))
 }
 
-/// Records a start (its number and random number), and the segment to which the log is written.
-/// Returns the earlier starts.
-pub(crate) fn record_start(
-    dir: &DataDir,
-    incarnation: (u32, u64),
-    segment: &str,
-) -> io::Result<Vec<(u32, u64)>> {
+/// Records a start, and the segment to which the log is written. Returns the earlier starts.
+pub(crate) fn record_start(dir: &DataDir, start: Start, segment: &str) -> io::Result<Vec<Start>> {
     let mut origin = Origin::read(dir)?;
     origin.last_clean_shutdown = None;
     origin.files.clear();
@@ -141,7 +151,7 @@ pub(crate) fn record_start(
     }
 
     let earlier_starts = origin.starts.clone();
-    origin.starts.push(incarnation);
+    origin.starts.push(start);
     origin.starts.drain(..origin.starts.len().saturating_sub(MAX_STARTS));
     origin.write(dir)?;
     Ok(earlier_starts)
@@ -150,7 +160,7 @@ pub(crate) fn record_start(
 /// Records that the server has shut down cleanly.
 pub(crate) fn record_clean_shutdown(dir: &DataDir) -> io::Result<()> {
     let mut origin = Origin::read(dir)?;
-    origin.last_clean_shutdown = origin.starts.last().map(|(start, _)| *start);
+    origin.last_clean_shutdown = origin.starts.last().map(|start| start.number);
     origin.write(dir)
 }
 

@@ -8,9 +8,11 @@
 
 use crate::replication::read_migration_entry;
 use crate::settings::Settings;
-use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
+use crate::storage::disk_machine::{
+    LoadedSnapshot, has_no_file, rebuild_machine, snapshot_members,
+};
 use crate::storage::meter::Meter;
-use raft::core::reserved::{members_in, split_snapshot, with_members};
+use raft::core::reserved::{members_in, with_members};
 use raft::core::{Durable, Entry, Index, Log, Saved, Snap, Write};
 use raft::storage::Store;
 use raft_wal::{Entries, Wal};
@@ -21,28 +23,28 @@ use tokio::time::Instant;
 
 /// Raft's storage: the write-ahead log, in which the part that was replayed at startup counts as a
 /// snapshot.
-pub(crate) struct NodeStore {
+pub(crate) struct RaftStorage {
     wal: Wal,
     /// The state that Raft loads at its start; `None` afterwards.
     saved: Option<Saved>,
     pub(crate) meter: Rc<Meter>,
     /// The log index of the migration entry, which switches the cluster from the lab service to the
-    /// store; 0 if there is none.
-    pub(crate) migration_index: Rc<Cell<Index>>,
+    /// store.
+    pub(crate) migration_index: Rc<Cell<Option<Index>>>,
 }
 
-/// Returns the index of the first migration entry among these entries, which start at index `from`;
-/// 0 if there is none.
-fn find_migration_entry(from: Index, entries: &[Entry]) -> Index {
+/// Returns the index of the first migration entry among these entries, which start at index `from`.
+fn find_migration_entry(from: Index, entries: &[Entry]) -> Option<Index> {
     let is_migration = |entry: &Entry| {
-        entry.command.as_ref().is_some_and(|entry| read_migration_entry(entry).is_some())
+        entry.command.as_ref().is_some_and(|command| read_migration_entry(command).is_some())
     };
-    entries.iter().position(is_migration).map_or(0, |index| from + index as Index)
+    entries.iter().position(is_migration).map(|offset| from + offset as Index)
 }
 
-/// Returns the index of the migration entry in a log; 0 if there is none.
-pub(crate) fn migration_entry_index(log: &Log) -> Index {
-    find_migration_entry(log.base().0 + 1, log.entries())
+/// Returns the index of the migration entry in a log.
+pub(crate) fn migration_entry_index(log: &Log) -> Option<Index> {
+    let (base_index, _) = log.base();
+    find_migration_entry(base_index + 1, log.entries())
 }
 
 /// Applies the entries known to be committed, except the last few, so that lagging followers can
@@ -54,7 +56,7 @@ pub(crate) fn replay_committed(
     (mut saved, entries): (Saved, Entries),
     settings: &Settings,
     meter: Rc<Meter>,
-) -> io::Result<(NodeStore, Option<(Snap, DiskMachine)>)> {
+) -> io::Result<(RaftStorage, Option<LoadedSnapshot>)> {
     // Determine the last entry to apply. Later ones stay in memory for lagging followers.
     let committed = if settings.keeps_whole_log() { 0 } else { wal.committed_at_open() };
     let tail_start = wal.tail_start(settings.trailing_bytes()).min(committed.saturating_sub(1));
@@ -64,14 +66,14 @@ pub(crate) fn replay_committed(
     // entries after it. At a committed migration entry, the whole tail is applied.
     let mut base = saved.log.base();
     let mut machine = rebuild_machine(&saved, base.0, &wal.snapshots())?;
-    let mut members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
-    let mut migration_index = 0;
+    let mut members = saved.snap.as_ref().and_then(snapshot_members);
+    let mut migration_index = None;
     let mut tail = Vec::new();
     let read = entries.read(|index, entry| {
-        if migration_index == 0 {
+        if migration_index.is_none() {
             migration_index = find_migration_entry(index, std::slice::from_ref(&entry));
         }
-        if migration_index == index && index <= committed {
+        if migration_index == Some(index) && index <= committed {
             upto = upto.max(index);
         }
         tail.push(entry);
@@ -95,12 +97,12 @@ pub(crate) fn replay_committed(
     }
     saved.log = Log::after(base, tail);
 
-    let snapshot = saved.snap.clone().map(|snap| (snap, machine));
+    let snapshot = saved.snap.clone().map(|snap| LoadedSnapshot { snap, machine });
     let migration_index = Rc::new(Cell::new(migration_index));
-    Ok((NodeStore { wal, saved: Some(saved), meter, migration_index }, snapshot))
+    Ok((RaftStorage { wal, saved: Some(saved), meter, migration_index }, snapshot))
 }
 
-impl Store for NodeStore {
+impl Store for RaftStorage {
     fn load(&mut self) -> Saved {
         self.saved.take().unwrap_or_default()
     }
@@ -109,13 +111,13 @@ impl Store for NodeStore {
         if let Write::Log(change) = &write {
             self.meter.record_write(change);
             // Look for the migration entry, unless it is known and precedes the change.
-            if self.migration_index.get() == 0 || self.migration_index.get() >= change.from {
+            if self.migration_index.get().is_none_or(|index| index >= change.from) {
                 self.migration_index.set(find_migration_entry(change.from, &change.entries));
             }
         }
         match write {
             // A snapshot without a file removes entries only from memory.
-            Write::Snapshot(snap) if split_snapshot(&snap.data).1.is_empty() => {
+            Write::Snapshot(snap) if has_no_file(&snap.data) => {
                 // In its place, make a write that changes nothing on disk.
                 self.wal.write(Write::Compact { upto: 0 })
             }

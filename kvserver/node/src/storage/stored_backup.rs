@@ -1,7 +1,7 @@
 //! The backup that a server keeps in its data directory until the cluster has been created from it.
 
 use crate::storage::directory::DataDir;
-use std::io::{self};
+use std::io;
 
 /// The file name prefix of a stored backup. It is followed by the content digest as 16 hexadecimal
 /// digits.
@@ -27,5 +27,6 @@ pub(crate) fn stored_backup(dir: &DataDir) -> io::Result<Option<String>> {
 
 /// Deletes a stored backup once its cluster has been created.
 pub(crate) fn remove_backup(dir: &DataDir) -> io::Result<()> {
-    stored_backup(dir)?.map_or(Ok(()), |digest| dir.remove(&format!("{PREFIX}{digest}")))
+    let Some(digest) = stored_backup(dir)? else { return Ok(()) };
+    dir.remove(&format!("{PREFIX}{digest}"))
 }

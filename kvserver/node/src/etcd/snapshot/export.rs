@@ -8,7 +8,7 @@ use super::bolt::{Bucket, Writer};
 use super::users;
 use crate::etcd::MAX_SCANS;
 use crate::etcd::context::ServerContext;
-use crate::etcd::convert::pair;
+use crate::etcd::convert::pair_message;
 use crate::etcd::exchange::ResponseStream;
 use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
 use crate::etcd::status::{Code, Status};
@@ -100,7 +100,7 @@ fn position(Change { version, .. }: &Change) -> (Revision, u32) {
 /// Returns the key and the value with which etcd stores a change.
 fn encode_change(Change { key, version }: &Change) -> (Vec<u8>, Vec<u8>) {
     let message = match version.pair(key) {
-        Some(current) => pair(current),
+        Some(current) => pair_message(current),
         // A tombstone has only the key.
         None => KeyValue { key: Bytes::from_owner(key.clone()), ..KeyValue::default() },
     };
@@ -121,20 +121,23 @@ impl History {
         let indexes = changes.indexes_up_to(revision);
 
         // Each item is the list of one key's changes, oldest first.
-        let keys = || indexes.chunk_by(|a, b| changes.get(*a).key == changes.get(*b).key);
+        let by_key = || indexes.chunk_by(|a, b| changes.get(*a).key == changes.get(*b).key);
 
         // Find out whether any key exists at the revision. etcd overlooks a key that this very
         // revision has deleted and put again.
-        let has_keys = keys().any(|key| {
-            key.last().is_some_and(is_put)
-                && key.iter().all(|index| version(index).modified < revision || is_put(index))
+        let has_keys = by_key().any(|key_changes| {
+            key_changes.last().is_some_and(is_put)
+                && key_changes
+                    .iter()
+                    .all(|index| version(index).modified < revision || is_put(index))
         });
 
         // Select the changes of each key: all after the compaction, and possibly the last before.
         let mut hashed = Vec::with_capacity(indexes.len());
-        for key in keys() {
-            let count = key.partition_point(|index| version(index).modified <= head.compacted);
-            let (compacted, later) = key.split_at(count);
+        for key_changes in by_key() {
+            let count =
+                key_changes.partition_point(|index| version(index).modified <= head.compacted);
+            let (compacted, later) = key_changes.split_at(count);
             if let Some(last) = compacted.last()
                 && is_put(last)
                 && (later.is_empty() || !has_keys)
@@ -164,9 +167,9 @@ impl History {
         // revision, so append an empty entry as a marker, as `etcdutl` does.
         let has_marker = revision > compacted.max(1)
             && indexes.last().is_none_or(|last| changes.get(*last).version.modified < revision);
-        let changes = Bucket {
-            len: indexes.len() + usize::from(has_marker),
-            entry: Box::new(move |position| match indexes.get(position) {
+        let key_bucket = Bucket {
+            len: if has_marker { indexes.len() + 1 } else { indexes.len() },
+            entry: Box::new(move |entry_number| match indexes.get(entry_number) {
                 Some(index) => encode_change(changes.get(*index)),
                 None => (revision_key(revision, 0, ChangeKind::Put), Vec::new()),
             }),
@@ -174,7 +177,7 @@ impl History {
 
         let mut buckets = auth.as_ref().map(users::buckets).unwrap_or_default();
         buckets.extend([
-            ("key", changes),
+            ("key", key_bucket),
             ("lease", lease_bucket(&leases)),
             ("meta", meta_bucket(compacted, &gaps)),
         ]);
@@ -226,7 +229,8 @@ impl ServerContext {
     async fn reserve_history(&self) -> Result<SemaphorePermit<'_>, Status> {
         // If memory is scarce, take all permits, so that no other scan runs at the same time.
         let count = if self.history_capacity()? < MAX_SCANS as u64 { MAX_SCANS as u32 } else { 1 };
-        let permit = self.scans.acquire_many(count).await.expect("the semaphore is never closed");
+        let permit =
+            self.scan_permits.acquire_many(count).await.expect("the semaphore is never closed");
         if self.history_capacity()? == 0 {
             return Err(Status::new(
                 Code::ResourceExhausted,
@@ -239,7 +243,7 @@ impl ServerContext {
 
     /// Collects the history in parts, so that other requests are handled in between. Keep the
     /// permit while using it.
-    pub(crate) async fn history(&self) -> Result<(SemaphorePermit<'_>, History), Status> {
+    pub(crate) async fn collect_history(&self) -> Result<(SemaphorePermit<'_>, History), Status> {
         let permit = self.reserve_history().await?;
         self.authorize(Requirement::Root).await?;
 
@@ -254,12 +258,13 @@ impl ServerContext {
                 Next::Replaced => return Err(replaced_error()),
             };
             for KeyHistory { key, versions } in keys {
+                // A key without versions stands for one that has too many to be listed at once.
                 if versions.is_empty() {
                     self.add_long_history(&snapshot, &key, &mut changes).await?;
                 }
                 changes.add(&key, versions);
             }
-            self.replica()?.pacer.turn().await;
+            self.replica()?.pacer.next_turn().await;
         }
         Ok((permit, History { head: snapshot.head, changes, auth: snapshot.auth }))
     }
@@ -280,7 +285,7 @@ impl ServerContext {
                 return Ok(());
             }
             changes.add(key, versions);
-            self.replica()?.pacer.turn().await;
+            self.replica()?.pacer.next_turn().await;
         }
     }
 
@@ -294,7 +299,7 @@ impl ServerContext {
             self.catch_up().await?;
         }
 
-        let (_permit, history) = self.history().await?;
+        let (_permit, history) = self.collect_history().await?;
         let to_status = |error: io::Error| Status::new(Code::Unknown, error.to_string());
         let database = run_blocking(move || history.into_database()).await.map_err(to_status)?;
 

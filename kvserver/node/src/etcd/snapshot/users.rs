@@ -1,7 +1,7 @@
 //! Users and roles in etcd's snapshots.
 
 use super::bolt::{Bucket, Database};
-use crate::etcd::convert::{permission, permission_message};
+use crate::etcd::convert::{parse_permission, permission_message};
 use crate::etcd::messages::{Role, User, UserAddOptions};
 use bytes::Bytes;
 use kv_store::auth::{self, Auth, Permission, Secret};
@@ -67,7 +67,8 @@ pub(super) fn read(database: &Database<'_>) -> Option<Auth> {
 
     for (_, value) in database.bucket("authRoles")? {
         let role = Role::decode(value).ok()?;
-        auth.roles.insert(role.name, role.keyPermission.iter().filter_map(permission).collect());
+        auth.roles
+            .insert(role.name, role.keyPermission.iter().filter_map(parse_permission).collect());
     }
 
     for (_, value) in database.bucket("authUsers")? {

@@ -43,8 +43,8 @@ enum Event {
 struct Process {
     phase: Phase,
     is_paused: bool,
-    /// The number and the nonce of each of its starts.
-    incarnations: Vec<(u32, u64)>,
+    /// Its starts, oldest first.
+    incarnations: Vec<Start>,
     /// Its log entries; each value is written only once.
     log: Vec<u8>,
     /// The length of its log when it started.
@@ -56,7 +56,7 @@ struct Process {
 /// What one of the two other servers knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Observer {
-    incarnation: Option<(u32, u64)>,
+    incarnation: Option<Start>,
     /// The index of the accepted process.
     accepted_process: usize,
     /// The log entries acknowledged to this server.
@@ -74,8 +74,8 @@ struct World {
 
 impl Process {
     fn identity(&self) -> DiskIdentity {
-        let (incarnation, nonce) = *self.incarnations.last().expect("the process has started");
-        DiskIdentity { disk: 1, start: incarnation, nonce }
+        let Start { number, nonce } = *self.incarnations.last().expect("the process has started");
+        DiskIdentity { disk: 1, start: number, nonce }
     }
 
     fn history(&self) -> DiskHistory {
@@ -97,9 +97,9 @@ impl World {
     fn decide(&self, process: usize, observer: usize) -> RefusalAction {
         let candidate = &self.processes[process];
         let other = &self.observers[observer];
-        let Some((start, nonce)) = other.incarnation else { return RefusalAction::None };
+        let Some(Start { number, nonce }) = other.incarnation else { return RefusalAction::None };
         let known = KnownServer {
-            identity: DiskIdentity { disk: 1, start, nonce },
+            identity: DiskIdentity { disk: 1, start: number, nonce },
             address: None,
             confirmed_index: other.durable_count as Index,
         };
@@ -185,7 +185,7 @@ impl World {
         if self.processes.len() < max_processes {
             events.push(Event::CloneDisk);
         }
-        let start = process.incarnations.last().map_or(1, |(start, _)| start + 1);
+        let start = process.incarnations.last().map_or(1, |last| last.number + 1);
         if start <= MAX_STARTS {
             events.push(Event::Start(start));
         }
@@ -228,7 +228,7 @@ impl World {
                 self.processes.push(copy);
             }
             Event::Start(start) => {
-                process.incarnations.push((start, index as u64));
+                process.incarnations.push(Start { number: start, nonce: index as u64 });
                 process.phase = Phase::Checking;
                 process.is_paused = false;
                 process.initial_log_len = process.log.len();
@@ -303,16 +303,17 @@ impl World {
 
 /// Returns a world with one member, which both observers have accepted.
 fn initial_world() -> World {
+    let first_start = Start { number: 1, nonce: 0 };
     let original = Process {
         phase: Phase::Member,
         is_paused: false,
-        incarnations: vec![(1, 0)],
+        incarnations: vec![first_start],
         log: Vec::new(),
         initial_log_len: 0,
         links: [true; 2],
     };
     let observer = Observer {
-        incarnation: Some((1, 0)),
+        incarnation: Some(first_start),
         accepted_process: 0,
         acked_entries: Vec::new(),
         durable_count: 0,

@@ -5,7 +5,7 @@
 //!
 //! Invariant: a client is told that its request has no effect only if every attempt was refused.
 
-use super::{Outcome, RETRY_DELAY, Replica, to_not_accepted};
+use super::{Leader, Outcome, RETRY_DELAY, Replica, to_not_accepted};
 use crate::replication::entry::{decode_entry, encode_entry};
 use crate::replication::error::RequestError;
 use crate::replication::log::Machine;
@@ -40,7 +40,7 @@ struct Batch {
 
 /// Wakes the proposing task at or before the earliest deadline or retry.
 struct Timer {
-    at: Duration,
+    fires_at: Duration,
     sleep: LocalBoxFuture<'static, ()>,
 }
 
@@ -65,7 +65,7 @@ impl<A> Waiter<A> {
     }
 
     /// Returns when the request fails if nothing happens, and with which error.
-    fn deadline(&self) -> (Duration, RequestError) {
+    fn next_failure(&self) -> (Duration, RequestError) {
         if self.may_be_applied || self.last_result.is_none() {
             (self.deadline, RequestError::Unknown)
         } else {
@@ -98,11 +98,13 @@ impl<M: Machine> Drop for Registration<'_, M> {
 
 /// Ends all requests when it is dropped, because nothing watches their deadlines once the server
 /// has stopped.
-struct StopGuard<M: Machine>(Replica<M>);
+struct StopGuard<M: Machine> {
+    replica: Replica<M>,
+}
 
 impl<M: Machine> Drop for StopGuard<M> {
     fn drop(&mut self) {
-        self.0.state.borrow_mut().waiters.clear();
+        self.replica.state.borrow_mut().waiters.clear();
     }
 }
 
@@ -154,25 +156,24 @@ impl<M: Machine> Replica<M> {
     /// Starts the task that proposes the queued requests, and retries or ends those that get no
     /// result.
     pub(super) fn start_proposing(&self, queue: mpsc::UnboundedReceiver<u64>) {
-        let guard = StopGuard(self.clone());
-        self.host.spawn(Box::pin(async move { guard.0.send_proposals(queue).await }));
+        let guard = StopGuard { replica: self.clone() };
+        self.host.spawn(Box::pin(async move { guard.replica.send_proposals(queue).await }));
     }
 
     /// Runs the proposing task, which never ends. It waits for four things at once: queued
-    /// requests, the results of batches in flight, a change of Raft's state (`moved`), and the
-    /// timer. `next_check` is the earliest time at which a request needs a retry or reaches its
-    /// deadline.
+    /// requests, the results of batches in flight, a change of Raft's state, and the timer.
+    /// `next_check` is the earliest time at which a request needs a retry or reaches its deadline.
     async fn send_proposals(&self, mut queue: mpsc::UnboundedReceiver<u64>) {
         let mut in_flight = FuturesUnordered::new();
-        let mut moved = Box::pin(self.raft().moved());
+        let mut state_change = Box::pin(self.raft().moved());
         let mut timer: Option<Timer> = None;
 
         poll_fn(|cx| {
             loop {
                 // Review all requests if Raft's state has changed or the timer has fired.
-                let has_moved = moved.as_mut().poll(cx).is_ready();
-                let needs_review = if has_moved {
-                    moved.set(self.raft().moved());
+                let has_state_changed = state_change.as_mut().poll(cx).is_ready();
+                let needs_review = if has_state_changed {
+                    state_change.set(self.raft().moved());
                     true
                 } else if let Some(timer) = &mut timer {
                     timer.sleep.as_mut().poll(cx).is_ready()
@@ -186,10 +187,10 @@ impl<M: Machine> Replica<M> {
                 }
 
                 // Send the queued requests in batches.
-                while let Poll::Ready(Some(first)) = queue.poll_recv(cx) {
-                    let numbers =
-                        std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok()));
-                    let Batch { numbers, entries } = self.take_batch(numbers, &mut next_check);
+                while let Poll::Ready(Some(number)) = queue.poll_recv(cx) {
+                    let queued =
+                        std::iter::once(number).chain(std::iter::from_fn(|| queue.try_recv().ok()));
+                    let Batch { numbers, entries } = self.take_batch(queued, &mut next_check);
                     in_flight.push(async move { (numbers, self.propose(entries).await) });
                 }
 
@@ -198,12 +199,14 @@ impl<M: Machine> Replica<M> {
                     next_check = next_check.min(self.record_results(numbers, results));
                 }
 
-                // A new timer or `moved` future wakes this task only once it has been polled, so
-                // either one takes another pass.
-                if next_check < timer.as_ref().map_or(Duration::MAX, |timer| timer.at) {
-                    timer =
-                        Some(Timer { at: next_check, sleep: self.host.sleep_until(next_check) });
-                } else if !has_moved {
+                // A new timer or `state_change` future wakes this task only once it has been
+                // polled, so either one takes another pass.
+                if next_check < timer.as_ref().map_or(Duration::MAX, |timer| timer.fires_at) {
+                    timer = Some(Timer {
+                        fires_at: next_check,
+                        sleep: self.host.sleep_until(next_check),
+                    });
+                } else if !has_state_changed {
                     return Poll::Pending;
                 }
             }
@@ -237,6 +240,7 @@ impl<M: Machine> Replica<M> {
         let term = self.raft().state().term;
         let mut next_check = Duration::MAX;
 
+        // A request whose result is missing may have been accepted.
         let results = results.into_iter().chain(std::iter::repeat(Err(NotAccepted::Unknown)));
         for (number, result) in numbers.into_iter().zip(results) {
             let Some(waiter) = state.waiters.get_mut(&number) else { continue };
@@ -247,8 +251,9 @@ impl<M: Machine> Replica<M> {
             if result == Err(NotAccepted::NoSpace) && !waiter.may_be_applied {
                 state.complete(number, Outcome::Failed(RequestError::NoSpace));
             } else if waiter.needs_retry(term) {
+                // Retry at once if the entry was accepted in a term that has ended since.
                 let delay = if result.is_ok() { Duration::ZERO } else { RETRY_DELAY };
-                let (deadline, _) = waiter.deadline();
+                let (deadline, _) = waiter.next_failure();
                 next_check = next_check.min(deadline).min(self.host.now() + delay);
             }
         }
@@ -265,7 +270,7 @@ impl<M: Machine> Replica<M> {
         let mut overdue_requests = Vec::new();
 
         for (number, waiter) in &mut state.waiters {
-            let (deadline, error) = waiter.deadline();
+            let (deadline, error) = waiter.next_failure();
             if deadline <= now {
                 overdue_requests.push((*number, error));
                 continue;
@@ -286,15 +291,17 @@ impl<M: Machine> Replica<M> {
 
     /// Asks the leader to append these entries. A result that is missing is unknown.
     async fn propose(&self, entries: Vec<Vec<u8>>) -> Vec<ProposalResult> {
-        self.trace_forwards(&entries);
+        self.trace_sent_to_leader(&entries);
+        if entries.is_empty() {
+            return Vec::new();
+        }
         match self.leader() {
-            _ if entries.is_empty() => Vec::new(),
-            Ok(None) => self.append(entries).await,
-            Ok(Some(leader)) if self.leader_supports_new_rpcs() => {
+            Ok(Leader::ThisServer) => self.append(entries).await,
+            Ok(Leader::Remote(leader)) if self.leader_supports_new_rpcs() => {
                 let entries = entries.into_iter().map(ByteBuf::from).collect();
                 self.with_timeout(leader.propose_all(context(), entries)).await.unwrap_or_default()
             }
-            Ok(Some(leader)) => {
+            Ok(Leader::Remote(leader)) => {
                 let propose =
                     async |entry| self.with_timeout(leader.propose(context(), entry)).await?;
                 join_all(entries.into_iter().map(propose)).await

@@ -6,7 +6,7 @@
 //!
 //! Invariant: a read is released only by a request that was sent after the read had arrived.
 
-use super::{RETRY_DELAY, Replica};
+use super::{Leader, RETRY_DELAY, Replica};
 use crate::replication::error::RequestError;
 use crate::replication::log::Machine;
 use futures::future::{Either, select};
@@ -67,7 +67,9 @@ impl<M: Machine> Replica<M> {
             }
             let Some(deadline) = batch.iter().map(|read| read.deadline).min() else {
                 // The channel stays open, because this task holds the replica.
-                batch.extend(receiver.recv().await);
+                if let Some(read) = receiver.recv().await {
+                    batch.push(read);
+                }
                 continue;
             };
 
@@ -97,7 +99,7 @@ impl<M: Machine> Replica<M> {
     /// later term can have had a leader by then. An earlier confirmation shows that this leader
     /// knows what its predecessors have committed.
     pub(super) fn is_confirmed_by(&self, follower: Server, term: Term) -> bool {
-        self.raft().get_state() == (term, true)
+        self.is_leader_in(term)
             && self.confirmed_term.get() == Some(term)
             && self.raft().members().is_quorum(&[self.me, follower].into())
     }
@@ -106,20 +108,20 @@ impl<M: Machine> Replica<M> {
     /// failure.
     async fn confirm_batch(&self) -> Option<ConfirmedBy> {
         let leader = self.leader();
-        let confirmed_by = if matches!(leader, Ok(None)) {
+        let confirmed_by = if matches!(leader, Ok(Leader::ThisServer)) {
             ConfirmedBy::ThisServer
         } else {
             ConfirmedBy::AnotherServer
         };
 
         let read_index = match leader {
-            // On the leader, `confirm` also waits for the entries, so no index is left to wait for.
-            Ok(None) => self.confirm().await.map(|()| 0),
-            Ok(Some(leader)) if self.leader_supports_new_rpcs() => {
+            // On the leader, `confirm` also waits for the entries, so the index to wait for is 0.
+            Ok(Leader::ThisServer) => self.confirm().await.map(|()| 0),
+            Ok(Leader::Remote(leader)) if self.leader_supports_new_rpcs() => {
                 let term = self.raft().state().term;
                 self.with_timeout(leader.read_in_term(context(), term)).await.and_then(|read| read)
             }
-            Ok(Some(leader)) => {
+            Ok(Leader::Remote(leader)) => {
                 self.with_timeout(leader.read(context())).await.and_then(|read| read)
             }
             Err(error) => Err(error),

@@ -90,7 +90,7 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Records that these entries are about to be sent to the leader, if that is another server.
-    pub(super) fn trace_forwards(&self, entries: &[Vec<u8>]) {
+    pub(super) fn trace_sent_to_leader(&self, entries: &[Vec<u8>]) {
         let Some(tracer) = self.tracer.get() else { return };
         let Some(to) = self.raft().state().leader_id.filter(|leader| *leader != self.me) else {
             return;
@@ -104,7 +104,7 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Records that these entries have arrived with the current call.
-    pub(super) fn trace_forwarded(&self, entries: &[Vec<u8>]) {
+    pub(super) fn trace_received_from_follower(&self, entries: &[Vec<u8>]) {
         let Some(tracer) = self.tracer.get() else { return };
         // A server that writes no trace sends no stamp.
         let Some(cause) = incoming().and_then(|incoming| incoming.stamp) else { return };

@@ -25,7 +25,7 @@ pub(crate) struct Bucket {
 
 impl Bucket {
     fn get(&self, index: usize) -> Option<Entry> {
-        (index < self.len).then(|| (self.entry)(index))
+        if index < self.len { Some((self.entry)(index)) } else { None }
     }
 }
 
@@ -45,6 +45,12 @@ enum TreeNode {
     Branch(Vec<Child>),
 }
 
+/// A node with the pages that it occupies.
+struct PlacedNode {
+    pages: Range<u64>,
+    node: TreeNode,
+}
+
 /// A node as its parent refers to it.
 #[derive(Clone)]
 struct Child {
@@ -56,8 +62,7 @@ struct Child {
 pub(crate) struct Writer {
     /// The last one is the root bucket.
     buckets: Vec<Bucket>,
-    /// Each node with its pages.
-    nodes: Vec<(Range<u64>, TreeNode)>,
+    nodes: Vec<PlacedNode>,
     root: u64,
 }
 
@@ -77,7 +82,7 @@ impl Writer {
     }
 
     fn page_count(&self) -> u64 {
-        self.nodes.last().map_or(FIRST_TREE_PAGE, |(pages, _)| pages.end)
+        self.nodes.last().map_or(FIRST_TREE_PAGE, |last| last.pages.end)
     }
 
     /// Returns the size of the file in bytes.
@@ -88,7 +93,8 @@ impl Writer {
     /// Assigns pages to a node whose elements take `bytes`. Returns the first one.
     fn add_node(&mut self, node: TreeNode, bytes: usize) -> u64 {
         let id = self.page_count();
-        self.nodes.push((id..id + (PAGE_HEADER_BYTES + bytes).div_ceil(PAGE_SIZE) as u64, node));
+        let length = (PAGE_HEADER_BYTES + bytes).div_ceil(PAGE_SIZE) as u64;
+        self.nodes.push(PlacedNode { pages: id..id + length, node });
         id
     }
 
@@ -168,7 +174,7 @@ impl Writer {
     }
 
     fn encode_node(&self, index: usize) -> Vec<u8> {
-        let (pages, node) = &self.nodes[index];
+        let PlacedNode { pages, node } = &self.nodes[index];
         let bytes = match node {
             TreeNode::Leaf { bucket, entries } => self.encode_leaf(pages, *bucket, entries.clone()),
             TreeNode::Branch(children) => encode_branch(pages, children),
