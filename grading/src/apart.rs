@@ -4,9 +4,8 @@
 use crate::attempt;
 use crate::bench::{self, BenchConfig, Course, TestBench};
 use crate::cli::ApartArguments;
-use crate::combined::Change;
 use crate::corpus::{self, Mutant, Variant};
-use crate::edit::Sources;
+use crate::edit::{Change, Sources};
 use crate::parallel;
 use labs::error::CliError;
 use labs::run::Suite;
@@ -60,13 +59,14 @@ pub fn main(arguments: &ApartArguments) -> Result<ExitCode, CliError> {
     let variants = corpus::variants(&course.files)?;
     let mut changes: Vec<Change<'_>> =
         mutants.iter().map(Mutant::change).chain(variants.iter().map(Variant::change)).collect();
-    changes.retain(|(_, package, _)| *package != corpus::DEFAULT_PACKAGE);
-    let changes = &corpus::select(changes, |(id, ..)| id, &arguments.only, "mutant or variant")?;
+    changes.retain(|change| change.package != corpus::DEFAULT_PACKAGE);
+    let changes =
+        &corpus::select(changes, |change| change.id, &arguments.only, "mutant or variant")?;
 
     // Build the packages that test these changes.
     let jobs = bench::jobs(arguments.jobs, changes.len());
     let mut packages: Vec<String> =
-        changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
+        changes.iter().map(|change| change.package.to_owned()).collect();
     packages.sort();
     packages.dedup();
     let config = BenchConfig { packages, changes, scenarios: &[], seeds: 1, jobs };
@@ -76,8 +76,8 @@ pub fn main(arguments: &ApartArguments) -> Result<ExitCode, CliError> {
 
     // Run each change in both modes.
     let work = |job: usize, change: &Change<'_>| {
-        let (id, _, edits) = change;
-        let (BuildOutcome::Suites(suites), _) = bench.build_change(job, *change)? else {
+        let Change { id, edits, .. } = *change;
+        let BuildOutcome::Suites(suites) = bench.build_change(job, *change)?.outcome else {
             return Err(CliError::failed(format!("{id} does not compile")));
         };
         let edited = sources.apply(edits).map_err(CliError::usage)?;

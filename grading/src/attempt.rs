@@ -135,15 +135,18 @@ pub(crate) fn run_matching(
         let remaining = deadline.saturating_duration_since(Instant::now());
         if remaining.is_zero() {
             let message = format!("the runs took more than {} s in total", limits.total.as_secs());
-            return Ok((Some(aborted_finding(scenario, 1, Observation::NotJudged(message))), 0));
+            let finding = aborted_finding(scenario, 1, Observation::NotJudged(message));
+            return Ok(ScenarioResult { finding: Some(finding), runs: 0 });
         }
         run_one(binary, scenario, 0..seeds, limits.per_run.min(remaining))
     };
     let mut attempt = Attempt::default();
     let jobs = limits.parallelism.max(1);
-    parallel::for_each(jobs, &scenarios, &ProgressBar::hidden(), work, |(finding, runs)| {
-        attempt.findings.extend(finding);
-        attempt.runs += runs;
+    parallel::for_each(jobs, &scenarios, &ProgressBar::hidden(), work, |result| {
+        if let Some(finding) = result.finding {
+            attempt.findings.push(finding);
+        }
+        attempt.runs += result.runs;
     })?;
     Ok(attempt)
 }
@@ -159,14 +162,21 @@ pub(crate) fn all_scenarios(suites: &[Suite]) -> Vec<(&Binary, &Listed)> {
     scenarios
 }
 
-/// Runs one scenario. Returns its failure, if any, and the number of runs with a verdict. `timeout`
-/// limits each run.
+/// The result of running one scenario with a range of seeds.
+pub(crate) struct ScenarioResult {
+    /// The first run that did not pass.
+    pub(crate) finding: Option<Finding>,
+    /// Number of runs that produced a verdict.
+    runs: u64,
+}
+
+/// Runs one scenario until a seed fails. `timeout` limits each run.
 pub(crate) fn run_one(
     binary: &Binary,
     scenario: &Listed,
     seeds: Range<u64>,
     timeout: Duration,
-) -> Result<(Option<Finding>, u64), CliError> {
+) -> Result<ScenarioResult, CliError> {
     let request = Request {
         names: vec![scenario.name.clone()],
         seeds: Seeds::RangeUntilFailure(seeds.start, seeds.end),
@@ -182,12 +192,12 @@ pub(crate) fn run_one(
         }
     })?;
     if finding.is_some() {
-        return Ok((finding, runs));
+        return Ok(ScenarioResult { finding, runs });
     }
 
     // If the program crashed or hung, blame the seed after the last one that it reported.
     let observation = match termination {
-        Termination::Finished => return Ok((None, runs)),
+        Termination::Finished => return Ok(ScenarioResult { finding: None, runs }),
         Termination::Crashed(message) => Observation::Died(message),
         Termination::Stopped => {
             Observation::NotJudged(format!("no verdict within {} s", timeout.as_secs()))
@@ -196,7 +206,7 @@ pub(crate) fn run_one(
     // It may also have crashed after its last run, in which case that run is blamed.
     let seed_count = if scenario.seeded { seeds.end } else { 1 };
     let seeds_tried = seed_count.min(seeds.start + runs + 1);
-    Ok((Some(aborted_finding(scenario, seeds_tried, observation)), runs))
+    Ok(ScenarioResult { finding: Some(aborted_finding(scenario, seeds_tried, observation)), runs })
 }
 
 /// Returns the finding for a run, unless it passed.
@@ -228,16 +238,16 @@ const REFERENCE_SEEDS: u64 = 30;
 /// proves nothing.
 pub fn verify_reference(programs: &[Vec<Suite>], jobs: usize, seeds: u64) -> Result<(), CliError> {
     let seeds = seeds.min(REFERENCE_SEEDS);
-    for programs in programs.chunks(jobs.max(1)) {
-        let limits = Limits::new(seeds, programs.len());
+    for batch in programs.chunks(jobs.max(1)) {
+        let limits = Limits::new(seeds, batch.len());
         let work = |_, suites: &Vec<Suite>| run(suites, seeds, limits);
         let mut findings = Vec::new();
-        parallel::for_each(programs.len(), programs, &ProgressBar::hidden(), work, |attempt| {
+        parallel::for_each(batch.len(), batch, &ProgressBar::hidden(), work, |attempt| {
             findings.extend(attempt.findings)
         })?;
         if let Some(finding) = findings.first() {
             let scenario = &finding.scenario;
-            let seed = finding.seeds - 1;
+            let seed = finding.failing_seed();
             return Err(CliError::failed(format!(
                 "the reference fails {scenario} with seed {seed} ({}), so a failing mutant would \
                  prove nothing; see `cargo labs replay {scenario} {seed}`",

@@ -4,8 +4,8 @@
 //! failure is caused by the edits.
 
 use crate::attempt::{self, Attempt};
-use crate::combined::{self, Change, CombinedProgram};
-use crate::edit::{self, Edit};
+use crate::combined::{self, CombinedProgram};
+use crate::edit::{self, Change, Edit};
 use crate::json_lines::Header;
 use anyhow::Context;
 use labs::error::CliError;
@@ -117,36 +117,33 @@ impl<'a> TestBench<'a> {
         })
     }
 
-    /// Returns the program with this change, and the wall-clock build time in milliseconds.
-    pub fn build_change(
-        &self,
-        job: usize,
-        (id, package, edits): Change<'_>,
-    ) -> Result<(BuildOutcome, u64), CliError> {
-        let (mut outcome, build_ms) =
-            match self.combined.iter().find_map(|program| program.mutant(id)) {
-                Some((suites, build_ms)) => (BuildOutcome::Suites(suites), build_ms),
-                None => self.build_edited(job, package, edits)?,
-            };
-        if let BuildOutcome::Suites(suites) = &mut outcome {
+    /// Returns the program with this change. It is built only if no combined program contains it.
+    pub fn build_change(&self, job: usize, change: Change<'_>) -> Result<Build, CliError> {
+        let mut build = match self.combined.iter().find_map(|program| program.mutant(change.id)) {
+            Some((suites, duration_ms)) => {
+                Build { outcome: BuildOutcome::Suites(suites), duration_ms }
+            }
+            None => self.build_edited(job, change.package, change.edits)?,
+        };
+        if let BuildOutcome::Suites(suites) = &mut build.outcome {
             keep_scenarios(suites, &self.scenarios);
         }
-        Ok((outcome, build_ms))
+        Ok(build)
     }
 
-    /// Returns a package's program with these edits applied, and the wall-clock build time in
-    /// milliseconds. The program remains valid until the same job requests another build.
+    /// Builds a package's program with these edits applied. The program remains valid until the
+    /// same job requests another build.
     pub fn build_edited(
         &self,
         job: usize,
         package: &str,
         edits: &[Edit],
-    ) -> Result<(BuildOutcome, u64), CliError> {
+    ) -> Result<Build, CliError> {
         let mut tree = self.tree.lock().expect("building does not panic");
         // Informational only: no verdict depends on the build time.
         let started_at = Instant::now();
         let outcome = edit::build(&mut tree, edits, package, &format!("job-{job}"))?;
-        Ok((outcome, elapsed_ms(started_at)))
+        Ok(Build { outcome, duration_ms: elapsed_ms(started_at) })
     }
 
     /// Returns the results header for each package, for this number of seeds.
@@ -188,6 +185,15 @@ pub(crate) fn scenario_names(suites: &[Suite]) -> Vec<String> {
     suites.iter().flat_map(|suite| &suite.scenarios).map(|scenario| scenario.name.clone()).collect()
 }
 
+/// The result of building one mutant or variant.
+#[derive(Debug)]
+pub struct Build {
+    /// The program, or the compiler's errors.
+    pub outcome: BuildOutcome,
+    /// Wall-clock build time in milliseconds.
+    pub duration_ms: u64,
+}
+
 /// The result of one mutant or variant.
 #[derive(Debug)]
 pub struct TrialResult {
@@ -202,14 +208,14 @@ pub struct TrialResult {
 }
 
 /// Runs the built program and measures how long it takes.
-pub fn attempt(
-    (outcome, build_ms): (BuildOutcome, u64),
+pub fn run_trial(
+    Build { outcome, duration_ms: build_ms }: Build,
     run: impl FnOnce(&[Suite]) -> Result<Attempt, CliError>,
 ) -> Result<TrialResult, CliError> {
     let started_at = Instant::now();
-    let (attempt, compiler) = match outcome {
+    let (attempt, compiler_output) = match outcome {
         BuildOutcome::Suites(suites) => (run(&suites)?, None),
         BuildOutcome::CompileError(errors) => (Attempt::default(), Some(errors)),
     };
-    Ok(TrialResult { attempt, compiler_output: compiler, build_ms, run_ms: elapsed_ms(started_at) })
+    Ok(TrialResult { attempt, compiler_output, build_ms, run_ms: elapsed_ms(started_at) })
 }

@@ -8,7 +8,7 @@
 //!
 //! Source positions reported by a combined program are wrong, because its line numbers are shifted.
 
-use crate::edit::{Edit, Sources};
+use crate::edit::{Change, Edit, Sources};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
@@ -41,6 +41,7 @@ impl CombinedProgram {
         Some((self.with_mutant(index + 1), self.build_ms / self.ids.len() as u64))
     }
 
+    /// Mutants are numbered from 1, in the order of `ids`. Number 0 selects none.
     fn with_mutant(&self, number: usize) -> Vec<Suite> {
         self.suites
             .iter()
@@ -59,11 +60,11 @@ pub fn build(
 ) -> Result<Vec<CombinedProgram>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut combinable = Vec::new();
-    for (id, change_package, edits) in changes {
-        if *change_package == package
-            && let Some(bodies) = edited_bodies(edits, &sources, files)?
+    for change in changes {
+        if change.package == package
+            && let Some(bodies) = edited_bodies(change.edits, &sources, files)?
         {
-            combinable.push((*id, bodies));
+            combinable.push(Combinable { id: change.id, bodies });
         }
     }
     if combinable.len() < 2 {
@@ -82,7 +83,7 @@ pub fn build(
         let texts = compile::texts(&combine(group, files));
         match tree.build_with(&texts, package, &format!("combined-{}", programs.len() + 1))? {
             BuildOutcome::Suites(suites) => {
-                let ids = group.iter().map(|(id, _)| (*id).to_owned()).collect();
+                let ids = group.iter().map(|mutant| mutant.id.to_owned()).collect();
                 programs.push(CombinedProgram { suites, ids, build_ms: elapsed_ms(started_at) });
             }
             BuildOutcome::CompileError(_) => {
@@ -99,46 +100,52 @@ pub fn build(
     Ok(programs)
 }
 
-/// A hand-written change: its name, the package whose scenarios test it, and its edits.
-pub type Change<'a> = (&'a str, &'a str, &'a [Edit]);
+/// A change that the compiler rejects.
+#[derive(Debug)]
+pub struct CompileFailure {
+    /// The id of the mutant or variant.
+    pub id: String,
+    /// The compiler's first error.
+    pub error: String,
+}
 
-/// Returns the changes that the compiler rejects, with its output.
+/// Returns the changes that the compiler rejects.
 pub fn compile_errors(
     tree: &mut Tree<'_>,
     files: &Files,
     changes: &[Change<'_>],
-) -> Result<Vec<(String, String)>, CliError> {
+) -> Result<Vec<CompileFailure>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut combinable = Vec::new();
     let mut separate_mutants = Vec::new();
-    for (id, package, edits) in changes {
-        match edited_bodies(edits, &sources, files)? {
-            Some(bodies) => combinable.push((*id, bodies)),
-            None => separate_mutants.push((*id, *package, *edits)),
+    for change in changes {
+        match edited_bodies(change.edits, &sources, files)? {
+            Some(bodies) => combinable.push(Combinable { id: change.id, bodies }),
+            None => separate_mutants.push(*change),
         }
     }
     let packages: BTreeSet<String> =
-        changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
+        changes.iter().map(|change| change.package.to_owned()).collect();
     let mut failures = combined_compile_errors(tree, files, &packages, combinable)?;
 
     // Check the other changes one by one.
-    for (id, package, edits) in separate_mutants {
+    for Change { id, package, edits } in separate_mutants {
         let texts = sources.apply(edits).map_err(CliError::usage)?;
         let errors = tree.errors(&texts, &BTreeSet::from([package.to_owned()]))?;
         if let Some(error) = errors.first() {
-            failures.push((id.to_owned(), error.text.clone()));
+            failures.push(CompileFailure { id: id.to_owned(), error: error.text.clone() });
         }
     }
     Ok(failures)
 }
 
-/// Checks these mutants together. Returns the id and first error of each that does not compile.
+/// Checks these mutants together. Returns those that do not compile.
 fn combined_compile_errors(
     tree: &mut Tree<'_>,
     files: &Files,
     packages: &BTreeSet<String>,
-    mut mutants: Vec<(&str, Bodies)>,
-) -> Result<Vec<(String, String)>, CliError> {
+    mut mutants: Vec<Combinable<'_>>,
+) -> Result<Vec<CompileFailure>, CliError> {
     let mut failures = Vec::new();
     // Repeat without the rejected mutants until the rest compile. The borrow checker runs only
     // after type checking succeeds, so each round can reveal more errors.
@@ -154,12 +161,13 @@ fn combined_compile_errors(
         for error in &errors {
             let number =
                 error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
-            let Some(&(id, _)) = number.and_then(|number| mutants.get(number - 1)) else {
+            let Some(&Combinable { id, .. }) = number.and_then(|number| mutants.get(number - 1))
+            else {
                 continue;
             };
             if !rejected.contains(id) {
                 rejected.insert(id);
-                failures.push((id.to_owned(), error.text.clone()));
+                failures.push(CompileFailure { id: id.to_owned(), error: error.text.clone() });
             }
         }
         if rejected.is_empty() {
@@ -168,8 +176,14 @@ fn combined_compile_errors(
                 errors[0].text
             )));
         }
-        mutants.retain(|(id, _)| !rejected.contains(id));
+        mutants.retain(|mutant| !rejected.contains(mutant.id));
     }
+}
+
+/// A change that edits only function bodies, and can therefore share a program with others.
+struct Combinable<'a> {
+    id: &'a str,
+    bodies: Bodies,
 }
 
 /// New function bodies, by file and by the function's position in the file.
@@ -184,9 +198,9 @@ fn edited_bodies(
     let mut edited = Bodies::new();
     for (path, text) in sources.apply(edits).map_err(CliError::usage)? {
         let Some(bodies) = changed_bodies(&source(files, &path), &text) else { return Ok(None) };
-        edited.extend(
-            bodies.into_iter().map(|(number, body)| ((path.clone(), number), body.to_owned())),
-        );
+        for (position, body) in bodies {
+            edited.insert((path.clone(), position), body.to_owned());
+        }
     }
     Ok(Some(edited))
 }
@@ -227,9 +241,9 @@ fn text_outside_bodies<'a>(text: &'a str, bodies: &[Range<usize>]) -> Vec<&'a st
 
 /// Returns the files changed by these mutants, with every version of each mutated function
 /// included.
-fn combine(mutants: &[(&str, Bodies)], files: &Files) -> BTreeMap<String, Program> {
+fn combine(mutants: &[Combinable<'_>], files: &Files) -> BTreeMap<String, Program> {
     let mut versions: BTreeMap<&str, Vec<Version>> = BTreeMap::new();
-    for (mutant, (_, bodies)) in (1..).zip(mutants) {
+    for (mutant, Combinable { bodies, .. }) in (1..).zip(mutants) {
         for ((path, body), text) in bodies {
             let version = Version { body: *body, mutant, text: text.clone() };
             versions.entry(path).or_default().push(version);

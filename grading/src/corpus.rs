@@ -5,7 +5,7 @@
 //! `small-chunks`. Reading the corpus verifies that every edit applies to the workspace and every
 //! expected rule exists.
 
-use crate::edit::{Edit, Sources};
+use crate::edit::{Change, Edit, Sources};
 use anyhow::{Context, anyhow, bail};
 use labs::error::CliError;
 use labs::files::Files;
@@ -88,15 +88,15 @@ fn default_package() -> String {
 
 impl Mutant {
     /// Returns the mutant's name, package and edits.
-    pub fn change(&self) -> (&str, &str, &[Edit]) {
-        (&self.id, &self.package, &self.edits)
+    pub fn change(&self) -> Change<'_> {
+        Change { id: &self.id, package: &self.package, edits: &self.edits }
     }
 }
 
 impl Variant {
     /// Returns the variant's name, package and edits.
-    pub fn change(&self) -> (&str, &str, &[Edit]) {
-        (&self.id, &self.package, &self.edits)
+    pub fn change(&self) -> Change<'_> {
+        Change { id: &self.id, package: &self.package, edits: &self.edits }
     }
 }
 
@@ -133,13 +133,13 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
             check_part(part, &mutant.package, &scenarios).map_err(file_error)?;
         }
 
-        if let Some(other) = mutants.insert(number, Mutant { id: id.clone(), kit, part, ..mutant })
-        {
+        if let Some(other) = mutants.get(&number) {
             return Err(file_error(anyhow!(
                 "{} has the same number; choose a different one",
                 other.id
             )));
         }
+        mutants.insert(number, Mutant { id, kit, part, ..mutant });
     }
     Ok(mutants.into_values().collect())
 }
@@ -164,14 +164,17 @@ fn own_part(mutant: &Mutant, edited_files: &[String], parts: &Parts) -> Option<S
     if mutant.part.is_some() || mutant.equivalent.is_some() {
         return mutant.part.clone();
     }
-    let mut last = None;
+
+    // Find the last part among those of the edited functions. The parts' names sort in the order of
+    // the course, and `None`, for a function of the kit, sorts before all of them.
+    let mut last_part = None;
     for edit in &mutant.edits {
         let function = edit.item.rsplit("::").next().unwrap_or_default();
         for file in edited_files {
-            last = last.max(parts.get(&(file.clone(), function.to_owned())));
+            last_part = last_part.max(parts.get(&(file.clone(), function.to_owned())));
         }
     }
-    last.cloned()
+    last_part.cloned()
 }
 
 /// Rejects a part that has no tests in this package.
@@ -217,20 +220,19 @@ pub(crate) fn read<T: DeserializeOwned>(
     files: &Files,
     folder: &str,
 ) -> Result<BTreeMap<String, T>, CliError> {
-    let id = |path: &str| {
-        Some(path.strip_prefix(folder)?.strip_prefix('/')?.strip_suffix(".toml")?.to_owned())
-    };
+    let prefix = format!("{folder}/");
     let mut items = BTreeMap::new();
-    for (id, bytes) in files.iter().filter_map(|(path, bytes)| Some((id(path)?, bytes))) {
-        let parsed = toml_edit::de::from_slice(bytes);
-        let parsed = parsed.map_err(|error| {
+    for (path, bytes) in files {
+        let Some(file_name) = path.strip_prefix(&prefix) else { continue };
+        let Some(id) = file_name.strip_suffix(".toml") else { continue };
+        let item = toml_edit::de::from_slice(bytes).map_err(|error| {
             invalid_file_error(
                 folder,
-                &id,
+                id,
                 anyhow!("cannot read the file: {}", error.to_string().trim_end()),
             )
         })?;
-        items.insert(id, parsed);
+        items.insert(id.to_owned(), item);
     }
     if items.is_empty() {
         return Err(CliError::usage(format!(
@@ -403,17 +405,23 @@ pub fn keep_with_scenarios<T>(
     files: &Files,
     filters: &[String],
 ) -> Result<(), CliError> {
-    let names: BTreeMap<String, _> = packages(changes.iter().map(package_of))
-        .into_iter()
-        .map(|name| (name.clone(), scenarios(files, &name)))
-        .collect();
-    let all_names: Vec<String> = names.values().flatten().cloned().collect();
-    if let Some(unknown) =
-        filters.iter().find(|text| !all_names.iter().any(|name| name.contains(*text)))
-    {
-        return Err(CliError::usage(suggest::unknown_prefix(unknown, &all_names)));
+    if filters.is_empty() {
+        return Ok(());
     }
-    let is_wanted = |name: &String| filters.iter().any(|text| name.contains(text));
-    changes.retain(|change| filters.is_empty() || names[package_of(change)].iter().any(is_wanted));
+    let mut names_by_package = BTreeMap::new();
+    for package in packages(changes.iter().map(package_of)) {
+        let names = scenarios(files, &package);
+        names_by_package.insert(package, names);
+    }
+
+    let all_names: Vec<String> = names_by_package.values().flatten().cloned().collect();
+    for filter in filters {
+        if !all_names.iter().any(|name| name.contains(filter)) {
+            return Err(CliError::usage(suggest::unknown_prefix(filter, &all_names)));
+        }
+    }
+
+    let is_wanted = |name: &String| filters.iter().any(|filter| name.contains(filter));
+    changes.retain(|change| names_by_package[package_of(change)].iter().any(is_wanted));
     Ok(())
 }

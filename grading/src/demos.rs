@@ -30,16 +30,16 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
     let mut recorder =
         Recorder { root, scratch: folder.path(), check_only: arguments.check, changed: Vec::new() };
 
-    for files in &STORIES {
-        let name = files.name;
+    for demo in &STORIES {
+        let name = demo.name;
         let script = root.join(DEMOS_DIR).join(format!("{name}.script"));
         recorder.record(&reference, &script, &format!("{name}.right.jsonl"))?;
 
         let wrong_file = format!("{name}.wrong.jsonl");
-        match &Story::parse(files.script)?.bug_source {
+        match &Story::parse(demo.script)?.bug_source {
             BugSource::Mode(mode) => {
                 let unsafe_script = folder.path().join(format!("{name}.script"));
-                let text = files.script.replace("\nmode safe\n", &format!("\nmode {mode}\n"));
+                let text = demo.script.replace("\nmode safe\n", &format!("\nmode {mode}\n"));
                 std::fs::write(&unsafe_script, text)
                     .with_context(|| format!("cannot write {}", unsafe_script.display()))?;
                 recorder.record(&reference, &unsafe_script, &wrong_file)?;
@@ -97,6 +97,7 @@ impl Recorder<'_> {
 /// Runs the script with the program from these suites, and returns the trace.
 fn recording(suites: &[Suite], script: &Path, trace: &Path) -> Result<Vec<u8>, CliError> {
     for suite in suites {
+        // Only a program that can play scripts has presets.
         if suite.binary.presets()?.is_empty() {
             continue;
         }

@@ -36,6 +36,17 @@ pub struct Edit {
     pub new: String,
 }
 
+/// A hand-written mutant or variant.
+#[derive(Clone, Copy, Debug)]
+pub struct Change<'a> {
+    /// Its id, such as `01-votes-twice`.
+    pub id: &'a str,
+    /// The package whose scenarios test it.
+    pub package: &'a str,
+    /// Its edits.
+    pub edits: &'a [Edit],
+}
+
 /// Returns the full text of each edited file, keyed by path. Edits are applied in order.
 ///
 /// # Errors
@@ -55,10 +66,10 @@ pub fn build(
     tree.build_with(&apply(edits, tree.files()).map_err(CliError::usage)?, package, name)
 }
 
-/// Like [`build`], but fails if the mutant `id` does not compile.
+/// Like [`build`], but fails if the mutant does not compile.
 pub(crate) fn build_mutant(
     tree: &mut Tree<'_>,
-    (id, package, edits): (&str, &str, &[Edit]),
+    Change { id, package, edits }: Change<'_>,
     name: &str,
 ) -> Result<Vec<Suite>, CliError> {
     match build(tree, edits, package, name)? {
@@ -112,12 +123,16 @@ impl<'a> Sources<'a> {
     pub fn parse(files: &'a Files) -> anyhow::Result<Sources<'a>> {
         let sources =
             files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
-        let parsed = sources.map(|(path, bytes)| {
+        let mut by_path = BTreeMap::new();
+        for (path, bytes) in sources {
             let text =
                 std::str::from_utf8(bytes).map_err(|_| anyhow!("{path} is not valid UTF-8"))?;
-            Ok((path.as_str(), Source { text, names: defined_names(text), items: OnceLock::new() }))
-        });
-        parsed.collect::<anyhow::Result<_>>().map(|by_path| Sources { by_path })
+            by_path.insert(
+                path.as_str(),
+                Source { text, names: defined_names(text), items: OnceLock::new() },
+            );
+        }
+        Ok(Sources { by_path })
     }
 
     /// Like the [`apply`] function, but uses the already parsed sources.

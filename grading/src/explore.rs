@@ -42,7 +42,8 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
                 mutant.id
             )));
         };
-        all_ok &= check(mutant, &suites, &reference)?;
+        let is_as_expected = check(mutant, &suites, &reference)?;
+        all_ok = all_ok && is_as_expected;
     }
     Ok(if all_ok { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
@@ -97,7 +98,8 @@ fn expect_equivalence(
 
     match (&exploration.reached.observed, &reference.reached.observed) {
         (Some(actual), Some(expected)) if actual == expected => {
-            Ok(format!("equivalent: the same {} externally visible states.", HumanCount(actual.0)))
+            let (count, _) = *actual;
+            Ok(format!("equivalent: the same {} externally visible states.", HumanCount(count)))
         }
         (actual, expected) => Err(format!(
             "declared equivalent, but its externally visible states are {actual:?} and the \
@@ -110,6 +112,7 @@ fn expect_equivalence(
 fn explore(suites: &[Suite], mutant: &Mutant) -> Result<ExploredLine, CliError> {
     let mut binary = None;
     for suite in suites {
+        // Only a program that can explore has presets.
         if !suite.binary.presets()?.is_empty() {
             binary = Some(&suite.binary);
         }

@@ -253,6 +253,11 @@ pub enum Observation {
 }
 
 impl Finding {
+    /// Returns the seed of the run that did not pass. Seeds count from 0.
+    pub fn failing_seed(&self) -> u64 {
+        self.seeds - 1
+    }
+
     /// Returns whether this finding kills a mutant. Kit panics, trace write failures and runs
     /// without a verdict do not count as kills.
     pub fn kills(&self) -> bool {
@@ -274,9 +279,10 @@ impl Finding {
     /// Returns what detected the bug: a rule's id, `scenario` for one of the scenario's own
     /// expectations, or how the run ended.
     pub fn label(&self) -> String {
-        let Observation::Failed(Cause { kind, rule, .. }) = &self.observation else {
-            let has_died = matches!(self.observation, Observation::Died(_));
-            return if has_died { "died" } else { "not judged" }.to_owned();
+        let Cause { kind, rule, .. } = match &self.observation {
+            Observation::Failed(cause) => cause,
+            Observation::Died(_) => return "died".to_owned(),
+            Observation::NotJudged(_) => return "not judged".to_owned(),
         };
         let rule = rule.as_deref().unwrap_or_default();
         match kind {

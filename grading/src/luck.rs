@@ -80,7 +80,7 @@ fn first_failure(
     limits: Limits,
 ) -> Result<Option<usize>, CliError> {
     for (index, (binary, scenario)) in scenarios.iter().enumerate() {
-        let (finding, _) = attempt::run_one(binary, scenario, seeds.clone(), limits.per_run)?;
+        let finding = attempt::run_one(binary, scenario, seeds.clone(), limits.per_run)?.finding;
         if finding.as_ref().is_some_and(costs_points) {
             return Ok(Some(index));
         }

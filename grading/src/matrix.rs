@@ -11,6 +11,12 @@ use std::fmt::Write;
 const WIDTH: usize = 80;
 /// Width of the column that holds a mutant's number and name.
 const LABEL_WIDTH: usize = 19;
+/// Width of the same column in the table below the matrix.
+const ID_WIDTH: usize = 26;
+/// Maximum number of findings shown for an unexpected result.
+const MAX_FINDINGS: usize = 3;
+/// Maximum number of lines shown of the compiler's output.
+const MAX_COMPILER_LINES: usize = 20;
 
 /// Returns the complete text, one package after the other.
 pub fn render_text(headers: &[Header], mutants: &[Mutant], lines: &[MutantLine]) -> String {
@@ -32,8 +38,9 @@ fn render_package(header: &Header, mutants: &[Mutant], lines: &[MutantLine]) -> 
     let _ = write!(out, "\n{}\n\n{}", legend(lines), table(lines));
     out.push_str(&unexpected_results(mutants, lines));
     let wall_ms: u64 = lines.iter().map(|line| line.build_ms + line.run_ms).sum();
-    let build: u64 = lines.iter().map(|line| line.build_ms).sum();
-    let time = format!("{} s of work, including {} s of build time.", wall_ms / 1000, build / 1000);
+    let build_ms: u64 = lines.iter().map(|line| line.build_ms).sum();
+    let time =
+        format!("{} s of work, including {} s of build time.", wall_ms / 1000, build_ms / 1000);
     let text = format!("{} {time}", totals(header, lines));
     let _ = write!(out, "\n{}\n", textwrap::fill(&text, WIDTH));
     out
@@ -63,9 +70,10 @@ fn legend(lines: &[MutantLine]) -> String {
 pub fn matrix(header: &Header, lines: &[MutantLine]) -> String {
     let parts = header.scenarios.chunk_by(|previous, next| part_of(previous) == part_of(next));
     let mut blocks: Vec<Vec<&[String]>> = Vec::new();
-    let mut used_width = WIDTH;
+    let mut used_width = LABEL_WIDTH;
     for part in parts {
-        if used_width + 1 + part.len() > WIDTH {
+        // A part takes a space, and a character for each scenario.
+        if blocks.is_empty() || used_width + 1 + part.len() > WIDTH {
             blocks.push(Vec::new());
             used_width = LABEL_WIDTH;
         }
@@ -138,10 +146,10 @@ fn table(lines: &[MutantLine]) -> String {
     for line in lines {
         let seeds = line.seeds.map_or("–".to_owned(), |seeds| seeds.to_string());
         let wall_time = format!("{} s", (line.build_ms + line.run_ms).div_ceil(1000));
-        rows.push([line.id.chars().take(26).collect(), seeds, wall_time, verdict(line)]);
+        rows.push([line.id.chars().take(ID_WIDTH).collect(), seeds, wall_time, verdict(line)]);
     }
 
-    let columns = [LEFT.at_least(26), RIGHT, RIGHT.at_least(5), LEFT];
+    let columns = [LEFT.at_least(ID_WIDTH), RIGHT, RIGHT.at_least(5), LEFT];
     let width = WIDTH - raftlab_table::last_column_offset(&columns, &rows);
     for [.., verdict] in &mut rows {
         *verdict = textwrap::fill(verdict, width);
@@ -178,11 +186,11 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
         let text = format!("{}: {} ({}) {description}", line.id, mutant.description, mutant.paper);
         let _ = writeln!(out, "\n{}", textwrap::fill(&text, WIDTH));
 
-        for finding in line.findings.iter().take(3) {
+        for finding in line.findings.iter().take(MAX_FINDINGS) {
             let text = format!(
                 "{} with seed {}: {}: {}",
                 finding.scenario,
-                finding.seeds - 1,
+                finding.failing_seed(),
                 finding.label(),
                 finding.message()
             );
@@ -191,8 +199,9 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
             let _ = writeln!(out, "{}", textwrap::fill(&text, options));
         }
 
-        for line in line.compiler_output.iter().flat_map(|errors| errors.lines()).take(20) {
-            let _ = writeln!(out, "  | {line}");
+        let compiler_output = line.compiler_output.as_deref().unwrap_or_default();
+        for text in compiler_output.lines().take(MAX_COMPILER_LINES) {
+            let _ = writeln!(out, "  | {text}");
         }
     }
     out
@@ -242,7 +251,7 @@ pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
         header.scenarios.len()
     );
 
-    for (count, label) in [
+    for (number, label) in [
         (count(|line| line.verdict == MutantVerdict::Survived), "survived"),
         (count(|line| line.verdict == MutantVerdict::NotJudged), "not judged"),
         (count(|line| line.verdict == MutantVerdict::NotBuilt), "not compiled"),
@@ -256,8 +265,8 @@ pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
         ),
         (equivalent, "declared equivalent"),
     ] {
-        if count > 0 {
-            let _ = write!(text, " {count} {label}.");
+        if number > 0 {
+            let _ = write!(text, " {number} {label}.");
         }
     }
 

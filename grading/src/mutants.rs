@@ -3,8 +3,9 @@
 use crate::attempt::{self, Attempt, Limits};
 use crate::bench::{self, BenchConfig, Course, TestBench, TrialResult};
 use crate::cli::MutantsArguments;
-use crate::combined::{self, Change};
+use crate::combined::{self, CompileFailure};
 use crate::corpus::{self, Mutant, Variant};
+use crate::edit::Change;
 use crate::json_lines::{Finding, Line, MutantLine, MutantVerdict, SkippedRuns};
 use crate::{costs, luck, matrix, parallel};
 use labs::cli::Format;
@@ -80,9 +81,9 @@ fn run_mutant(
     limits: Limits,
 ) -> Result<MutantLine, CliError> {
     let seeds = arguments.seeds.get();
-    let built = bench.build_change(job, mutant.change())?;
+    let build = bench.build_change(job, mutant.change())?;
     let mut luck = None;
-    let trial = bench::attempt(built, |suites| {
+    let trial = bench::run_trial(build, |suites| {
         let own_suites = of_own_part(suites, mutant);
         let attempt = if arguments.full {
             attempt::run(suites, seeds, limits)?
@@ -92,7 +93,10 @@ fn run_mutant(
 
         // If its own part caught it, check that other seeds do too.
         if let Some(sets) = arguments.seed_sets
-            && own_findings(mutant, &attempt.findings).any(Finding::kills)
+            && attempt
+                .findings
+                .iter()
+                .any(|finding| finding.kills() && is_in_own_part(&finding.scenario, mutant))
         {
             luck = Some(luck::check(&own_suites, &attempt.findings, sets.get(), seeds, limits)?);
         }
@@ -139,9 +143,9 @@ fn run_own_part_first(
     Ok(Attempt { runs: attempt.runs + others.runs, skipped: others.skipped, ..attempt })
 }
 
-fn own_findings<'a>(mutant: &Mutant, findings: &'a [Finding]) -> impl Iterator<Item = &'a Finding> {
-    let prefix = mutant.part.as_ref().map_or(String::new(), |part| format!("{part}_"));
-    findings.iter().filter(move |finding| finding.scenario.starts_with(&prefix))
+/// Returns whether a scenario is in the mutant's own part. If it has none, every scenario counts.
+fn is_in_own_part(scenario: &str, mutant: &Mutant) -> bool {
+    mutant.part.as_ref().is_none_or(|part| scenario.starts_with(&format!("{part}_")))
 }
 
 /// Reports which mutants and variants do not compile.
@@ -153,8 +157,8 @@ fn check(course: &Course, mutants: &[Mutant]) -> Result<ExitCode, CliError> {
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
     let failures = combined::compile_errors(&mut tree, &course.files, &changes)?;
     spinner.finish_and_clear();
-    for (id, errors) in &failures {
-        println!("{id} does not compile:\n{errors}");
+    for CompileFailure { id, error } in &failures {
+        println!("{id} does not compile:\n{error}");
     }
     println!(
         "{} of {} mutants and variants compile",

@@ -242,7 +242,7 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
     bugs.retain(|mutant| mutant.equivalent.is_none());
     let caught = bugs.iter().filter(|mutant| mutant.is_caught()).count();
     let luck = Vec::from_iter(bugs.iter().filter_map(|mutant| mutant.luck.as_ref()));
-    let certain = luck.iter().filter(|luck| luck.describe_miss().is_none()).count();
+    let always_caught = luck.iter().filter(|luck| luck.describe_miss().is_none()).count();
 
     // A variant of Raft can have a result for each package. It is accepted if all of them pass.
     let mut variants: BTreeMap<&str, bool> = BTreeMap::new();
@@ -266,7 +266,7 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
         },
         Figure {
             check: "Caught with every set of seeds",
-            count: certain,
+            count: always_caught,
             total: luck.len(),
             command: "cargo kit mutants --seed-sets 10",
             source: Source::Mutants,
@@ -373,25 +373,36 @@ fn flatten_batches<T>(batches: &[Batch<T>]) -> Vec<&T> {
 /// Returns how many bugs each rule or scenario detects.
 fn detectors(results: &Results) -> String {
     let mutants = flatten_batches(&results.mutants);
-    let mut kinds: BTreeMap<(usize, String), usize> = BTreeMap::new();
-    for kind in mutants.into_iter().filter_map(main_detector) {
-        *kinds.entry(kind).or_default() += 1;
+    let mut counts: BTreeMap<Detector, usize> = BTreeMap::new();
+    for detector in mutants.into_iter().filter_map(main_detector) {
+        *counts.entry(detector).or_default() += 1;
     }
-    let kinds: Vec<String> =
-        kinds.into_iter().map(|((_, detector), count)| format!("{detector} ({count})")).collect();
-    textwrap::fill(&format!("What catches them: {}.", kinds.join("; ")), WIDTH) + "\n"
+    let items: Vec<String> = counts
+        .iter()
+        .map(|(detector, count)| format!("{} ({count})", detector.description))
+        .collect();
+    textwrap::fill(&format!("What catches them: {}.", items.join("; ")), WIDTH) + "\n"
 }
 
-/// Returns the detector that catches a bug in the most scenarios, along with its sort position. The
-/// judge's rules come first, in catalogue order.
-fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
-    let (detector, _) =
+/// What catches a bug.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Detector {
+    /// The position in the list. The judge's rules come first, in catalogue order.
+    rank: usize,
+    description: String,
+}
+
+/// Returns the detector that catches a bug in the most scenarios.
+fn main_detector(mutant: &MutantResult) -> Option<Detector> {
+    let (label, _) =
         mutant.detected_by.iter().min_by_key(|(_, count)| std::cmp::Reverse(**count))?;
     let rules = tracecheck::rules();
-    if let Some(index) = rules.iter().position(|rule| rule.id == detector) {
-        return Some((index, format!("rule {detector}")));
+    if let Some(index) = rules.iter().position(|rule| rule.id == label) {
+        return Some(Detector { rank: index, description: format!("rule {label}") });
     }
-    let detector = match detector.as_str() {
+
+    // The other labels are those of `Finding::label`.
+    let description = match label.as_str() {
         "scenario" => "an expectation in a scenario".to_owned(),
         "panic" => "a panic in the code itself".to_owned(),
         "stuck" | "livelock" | "deadlock" | "time up" => {
@@ -402,5 +413,5 @@ fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
             None => format!("the simulation: {other}"),
         },
     };
-    Some((rules.len(), detector))
+    Some(Detector { rank: rules.len(), description })
 }

@@ -16,7 +16,7 @@ use labs::run::Suite;
 use labs::shrink::Schedule;
 use labs::targets::{Request, Seeds, Traces};
 use mutants::tree::{BuildOutcome, elapsed_ms};
-use scenario::line::{CauseKind, RunVerdict, ShrunkLine};
+use scenario::line::{CauseKind, RunSize, RunVerdict, ShrunkLine};
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -105,13 +105,15 @@ fn shrink_mutant(
     mutant: &Mutant,
     arguments: &ShrinkArguments,
 ) -> Result<ShrinkResult, CliError> {
-    let suites = match bench.build_edited(job, &mutant.package, &mutant.edits)?.0 {
+    let suites = match bench.build_edited(job, &mutant.package, &mutant.edits)?.outcome {
         BuildOutcome::Suites(suites) => suites,
         BuildOutcome::CompileError(_) => {
             return Ok(ShrinkResult::skipped(mutant, "it does not compile".to_owned()));
         }
     };
-    let Some((suite, scenario, seed)) = find_failing_run(&suites, mutant, arguments)? else {
+    let Some(FailingRun { suite, scenario, seed, .. }) =
+        find_failing_run(&suites, mutant, arguments)?
+    else {
         let reason = format!("no seeded scenario fails as expected with {} seeds", arguments.seeds);
         return Ok(ShrinkResult::skipped(mutant, reason));
     };
@@ -142,33 +144,43 @@ fn shrink_mutant(
     })
 }
 
-/// Returns the suite, scenario and seed of a run that fails as expected: the first one or, with
-/// `--largest`, the one with the most events.
+/// A run in which a mutant fails as expected.
+struct FailingRun<'a> {
+    suite: &'a Suite,
+    scenario: String,
+    seed: u64,
+    event_count: u64,
+}
+
+/// Returns a run that fails as expected: the first one or, with `--largest`, the one with the most
+/// events.
 fn find_failing_run<'a>(
     suites: &'a [Suite],
     mutant: &Mutant,
     arguments: &ShrinkArguments,
-) -> Result<Option<(&'a Suite, String, u64)>, CliError> {
-    let mut largest = None;
+) -> Result<Option<FailingRun<'a>>, CliError> {
+    let mut largest: Option<FailingRun<'a>> = None;
     for suite in suites {
         for candidate in suite.scenarios.iter().filter(|candidate| candidate.seeded) {
-            let Some((finding, events)) = first_failure(suite, &candidate.name, arguments)? else {
+            let Some((finding, event_count)) = first_failure(suite, &candidate.name, arguments)?
+            else {
                 continue;
             };
             if !mutant.expect.iter().any(|expected| finding.matches(expected)) {
                 continue;
             }
 
-            let run = (suite, finding.scenario, finding.seeds - 1);
+            let seed = finding.failing_seed();
+            let run = FailingRun { suite, scenario: finding.scenario, seed, event_count };
             if !arguments.largest {
                 return Ok(Some(run));
             }
-            if largest.as_ref().is_none_or(|(max_events, _)| events > *max_events) {
-                largest = Some((events, run));
+            if largest.as_ref().is_none_or(|largest| event_count > largest.event_count) {
+                largest = Some(run);
             }
         }
     }
-    Ok(largest.map(|(_, run)| run))
+    Ok(largest)
 }
 
 /// Runs a scenario until a seed fails. Returns the failure and the number of events in its run.
@@ -211,9 +223,9 @@ pub fn render_text(results: &[ShrinkResult]) -> String {
             out.push_str(&format!("{}: not shrunk: {reason}\n", result.id));
             continue;
         };
-        let is_sound = if result.is_sound { "" } else { "  THE REFERENCE FAILS TOO" };
+        let warning = if result.is_sound { "" } else { "  THE REFERENCE FAILS TOO" };
         out.push_str(&format!(
-            "{}: {} in {}, seed {}{is_sound}\n",
+            "{}: {} in {}, seed {}{warning}\n",
             result.id, shrunk.key, shrunk.scenario, shrunk.seed
         ));
         let runs = if shrunk.exhausted { "runs (the maximum)" } else { "runs" };
@@ -234,12 +246,10 @@ fn medians(results: &[ShrinkResult]) -> String {
     let runs: Vec<&ShrunkLine> =
         results.iter().filter_map(|result| result.shrunk.as_ref()).collect();
     let sizes = [
-        median_change("events", &runs, |run| (run.before.events, run.after.events)),
-        median_change("faults", &runs, |run| (run.before.faults, run.after.faults)),
-        median_change("lost or delayed messages", &runs, |run| {
-            (run.before.losses, run.after.losses)
-        }),
-        median_change("clients", &runs, |run| (run.before.clients, run.after.clients)),
+        median_change("events", &runs, |size| size.events),
+        median_change("faults", &runs, |size| size.faults),
+        median_change("lost or delayed messages", &runs, |size| size.losses),
+        median_change("clients", &runs, |size| size.clients),
     ];
     let shrunk = results.iter().filter(|result| result.shrunk.is_some());
     let duration_ms = median(shrunk.map(|result| result.duration_ms).collect());
@@ -257,13 +267,10 @@ fn medians(results: &[ShrinkResult]) -> String {
 }
 
 /// Formats the medians of one measure before and after shrinking.
-fn median_change(
-    label: &str,
-    runs: &[&ShrunkLine],
-    measure: fn(&ShrunkLine) -> (u64, u64),
-) -> String {
-    let (before, after) = runs.iter().map(|run| measure(run)).unzip();
-    format!("{label} {} → {}", median(before), median(after))
+fn median_change(label: &str, runs: &[&ShrunkLine], measure: fn(&RunSize) -> u64) -> String {
+    let before = median(runs.iter().map(|run| measure(&run.before)).collect());
+    let after = median(runs.iter().map(|run| measure(&run.after)).collect());
+    format!("{label} {before} → {after}")
 }
 
 /// Returns the upper median, or 0 if there are no values.

@@ -8,7 +8,7 @@ use crate::attempt::failure;
 use crate::bench::Course;
 use crate::cli::StoreMutantsArguments;
 use crate::corpus;
-use crate::edit::{self, Edit, Sources};
+use crate::edit::{self, Change, Edit, Sources};
 use crate::json_lines::{Finding, Observation};
 use labs::error::CliError;
 use labs::files::Files;
@@ -63,8 +63,8 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
 
     let mut survivors = 0;
     for mutant in &mutants {
-        let suites =
-            edit::build_mutant(&mut tree, (&mutant.id, STORE_PACKAGE, &mutant.edits), "job-0")?;
+        let change = Change { id: &mutant.id, package: STORE_PACKAGE, edits: &mutant.edits };
+        let suites = edit::build_mutant(&mut tree, change, "job-0")?;
         let start = Instant::now();
         let finding = first_failure(&suites, Seeds::UntilFailure(arguments.seeds.get()))?;
         let seconds = start.elapsed().as_secs();

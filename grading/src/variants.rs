@@ -38,8 +38,8 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, variant: &Variant| {
-        let built = bench.build_change(job, variant.change())?;
-        let trial = bench::attempt(built, |suites| run_variant(variant, suites, seeds, limits))?;
+        let build = bench.build_change(job, variant.change())?;
+        let trial = bench::run_trial(build, |suites| run_variant(variant, suites, seeds, limits))?;
         Ok(result_line(variant, seeds, trial))
     };
     let bar = parallel::progress_bar(variants.len(), "variants");
@@ -175,7 +175,7 @@ fn write_failure(out: &mut String, variant: &Variant, line: &VariantLine) {
     let text = format!("{}: {} {}", line.id, variant.description, variant.justification);
     let _ = writeln!(out, "\n{}", textwrap::fill(&text, WIDTH));
     for finding in &line.findings {
-        let seed = finding.seeds - 1;
+        let seed = finding.failing_seed();
         let _ = writeln!(out, "  {} with seed {seed}: {}", finding.scenario, finding.label());
     }
 
@@ -205,19 +205,20 @@ fn verdict(line: &VariantLine) -> String {
 /// Returns a summary: how many variants passed every scenario, the number of seeds for each, and
 /// the total number of runs.
 pub fn totals(lines: &[VariantLine]) -> String {
-    let mut passed = BTreeMap::<u64, usize>::new();
+    let mut passed_by_seeds = BTreeMap::<u64, usize>::new();
     for line in lines.iter().filter(|line| line.verdict == VariantVerdict::Passed) {
-        *passed.entry(line.seeds).or_default() += 1;
+        *passed_by_seeds.entry(line.seeds).or_default() += 1;
     }
-    let seed_counts: Vec<String> =
-        passed.iter().rev().map(|(seeds, count)| format!("{count} with {seeds} seeds")).collect();
-    let seed_counts = if seed_counts.is_empty() {
-        String::new()
-    } else {
-        format!(" ({})", seed_counts.join(", "))
-    };
+    let groups: Vec<String> = passed_by_seeds
+        .iter()
+        .rev()
+        .map(|(seeds, count)| format!("{count} with {seeds} seeds"))
+        .collect();
+    let seed_counts =
+        if groups.is_empty() { String::new() } else { format!(" ({})", groups.join(", ")) };
+
     let runs: u64 = lines.iter().map(|line| line.runs).sum();
-    let passed: usize = passed.values().sum();
+    let passed: usize = passed_by_seeds.values().sum();
     format!(
         "{passed} of {} correct variants passed every scenario{seed_counts}: {runs} runs.",
         lines.len()

@@ -31,7 +31,7 @@ const SWITCHES_VAR: &str = "RAFTLAB_SWITCHES";
 struct Step {
     title: String,
     /// The switches that this step turns off.
-    finishes: Vec<String>,
+    switches: Vec<String>,
     /// The numbers of the tests that the step names.
     tests: Vec<String>,
     /// Whether all other tests pass from this step on, and the named ones do not.
@@ -64,7 +64,7 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
             let mut report = |problem: String| {
                 mismatches.push(format!("{page}: after \"{}\", {problem}", step.title));
             };
-            for switch in &step.finishes {
+            for switch in &step.switches {
                 let was_on = switches.remove(switch);
                 if !was_on && switch.starts_with("draft") {
                     report(format!("{DRAFTS_PATH} lacks the {switch}"));
@@ -116,7 +116,7 @@ fn steps(part: &str, page: &str) -> Vec<Step> {
     let section =
         page.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
     let texts = section.unwrap_or_default().split("\n### ");
-    texts.map(|text| parse_step(part, text)).filter(|step| !step.finishes.is_empty()).collect()
+    texts.map(|text| parse_step(part, text)).filter(|step| !step.switches.is_empty()).collect()
 }
 
 /// Parses the text of a step, which starts with its title.
@@ -130,9 +130,11 @@ fn parse_step(part: &str, text: &str) -> Step {
         let head = item.split(':').next().unwrap_or_default();
         let functions = code_spans(head);
         if head.contains("`, again") {
-            step.finishes.extend(functions.first().map(|function| switch("draft", part, function)));
+            if let Some(function) = functions.first() {
+                step.switches.push(switch("draft", part, function));
+            }
         } else {
-            step.finishes.extend(functions.iter().map(|function| switch("stub", part, function)));
+            step.switches.extend(functions.iter().map(|function| switch("stub", part, function)));
         }
     }
 
@@ -149,7 +151,7 @@ fn code_spans(text: &str) -> Vec<String> {
     text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-/// Returns the name of a switch.
+/// Returns the name of a switch. `kind` is `stub` or `draft`, and starts the name.
 fn switch(kind: &str, part: &str, function: &str) -> String {
     format!("{kind} of `{function}` for {part}")
 }
@@ -165,11 +167,11 @@ fn condition(switch: &str) -> String {
 
 /// Adds the drafts to the students' files, and a stub to each of their functions.
 fn insert_switches(files: &Files) -> anyhow::Result<SwitchedFiles> {
-    let drafts: BTreeMap<String, Vec<Edit>> =
+    let drafts_by_part: BTreeMap<String, Vec<Edit>> =
         toml_edit::de::from_str(&text(files, DRAFTS_PATH)).context(DRAFTS_PATH)?;
     let mut switches = BTreeSet::new();
     let mut edits = Vec::new();
-    for (part, drafts) in drafts {
+    for (part, drafts) in drafts_by_part {
         for draft in drafts {
             let name = switch("draft", &part, draft.item.rsplit("::").next().unwrap_or_default());
             edits.push(Edit { new: draft.new.replace("IS_DRAFT", &condition(&name)), ..draft });
@@ -178,6 +180,7 @@ fn insert_switches(files: &Files) -> anyhow::Result<SwitchedFiles> {
     }
     let mut texts = edit::apply(&edits, files).context(DRAFTS_PATH)?;
 
+    // Make each function run its stub while its switch is on.
     let parts = StudentFiles::parse(&text(files, student_files::PATH))?.parts;
     for path in parts.into_iter().flat_map(|part| part.files).collect::<BTreeSet<_>>() {
         let source = texts.remove(&path).unwrap_or_else(|| text(files, &path));

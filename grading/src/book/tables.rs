@@ -1,6 +1,6 @@
 //! Tables of tests, points and rules for the books.
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::Workspace;
@@ -34,10 +34,10 @@ pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
             let bytes = files.get(path).with_context(|| format!("{path} does not exist"))?;
             return Ok(format!("```python\n{}```\n", String::from_utf8_lossy(bytes)));
         }
-        _ => ("", Vec::new()),
+        _ => return Err(unknown_table_error(block_name)),
     };
     if rows.is_empty() {
-        bail!("unknown table `{block_name}`; expected a part or the first letter of a rule ID");
+        return Err(unknown_table_error(block_name));
     }
 
     let mut out = header.to_owned();
@@ -45,6 +45,10 @@ pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
         let _ = writeln!(out, "{row}");
     }
     Ok(out)
+}
+
+fn unknown_table_error(block_name: &str) -> anyhow::Error {
+    anyhow!("unknown table `{block_name}`; expected a part or the first letter of a rule ID")
 }
 
 /// Returns one row per test of this part.

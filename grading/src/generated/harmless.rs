@@ -64,16 +64,16 @@ impl Explanations {
             .iter()
             .map(|mutant| (mutant.function.as_str(), mutant.key(sources.text(&mutant.path))))
             .collect();
-        let documented = self.harmless.iter().chain(&self.missed).flat_map(|explanation| {
-            explanation
-                .changes
-                .iter()
-                .map(move |change| (explanation.function.as_str(), change.clone()))
-        });
-        documented
-            .filter(|entry| !existing.contains(entry))
-            .map(|(function, change)| format!("{function}: {change}"))
-            .collect()
+
+        let mut stale = Vec::new();
+        for Explanation { function, changes, .. } in self.harmless.iter().chain(&self.missed) {
+            for change in changes {
+                if !existing.contains(&(function.as_str(), change.clone())) {
+                    stale.push(format!("{function}: {change}"));
+                }
+            }
+        }
+        stale
     }
 }
 

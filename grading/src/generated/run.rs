@@ -28,6 +28,19 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 /// unless `--full` is given.
 const IDENTICAL_SEEDS: u64 = 3;
 
+/// Identifies a run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RunId {
+    pub(super) scenario: String,
+    pub(super) seed: u64,
+}
+
+impl RunId {
+    fn of(line: &RunLine) -> RunId {
+        RunId { scenario: line.scenario.clone(), seed: line.seed }
+    }
+}
+
 /// The result for one mutant.
 #[derive(Clone, Debug)]
 pub(super) enum Outcome {
@@ -38,8 +51,8 @@ pub(super) enum Outcome {
     Survived {
         /// Number of runs with different traces.
         differing_runs: usize,
-        /// The scenario and seed of the first such run.
-        first_difference: Option<(String, u64)>,
+        /// The first such run.
+        first_difference: Option<RunId>,
     },
     /// The run timed out without a verdict.
     NotJudged(Box<Finding>),
@@ -69,8 +82,8 @@ pub(super) struct Runner<'a> {
     own_part: bool,
     /// The parts whose scenarios also start real servers.
     real_disk_parts: BTreeSet<String>,
-    /// The trace hash of each of the reference's runs, by scenario and seed.
-    reference: BTreeMap<(String, u64), String>,
+    /// The trace hash of each of the reference's runs.
+    reference: BTreeMap<RunId, String>,
     /// The markers of the blocks that each scenario enters.
     covered_blocks: BTreeMap<String, BTreeSet<String>>,
     /// The number of mutants caught so far, by function and scenario.
@@ -96,8 +109,8 @@ impl<'a> Runner<'a> {
             Ok((scenario.name.clone(), blocks))
         };
         let bar = parallel::progress_bar(scenarios.len(), "scenarios");
-        parallel::for_each(default_jobs(), &scenarios, &bar, probe, |(name, marks)| {
-            covered.insert(name, marks);
+        parallel::for_each(default_jobs(), &scenarios, &bar, probe, |(name, blocks)| {
+            covered.insert(name, blocks);
         })?;
 
         let parts = scenarios.iter().filter_map(|(_, scenario)| sources.part(&scenario.part));
@@ -181,7 +194,7 @@ impl<'a> Runner<'a> {
         binary: &Binary,
         names: &[String],
         seeds: Range<u64>,
-        differing_runs: &mut Vec<(String, u64)>,
+        differing_runs: &mut Vec<RunId>,
     ) -> Result<Option<Finding>, CliError> {
         let request = Request {
             names: names.to_vec(),
@@ -194,13 +207,13 @@ impl<'a> Runner<'a> {
         let mut last_run = None;
         let termination = binary.run_while(&request, Some(RUN_TIMEOUT), |line| {
             let Some(line) = line else { return false };
-            last_run = Some((line.scenario.clone(), line.seed));
+            last_run = Some(RunId::of(&line));
             if line.verdict != RunVerdict::Pass {
                 finding = attempt::failure(line);
                 return false;
             }
             if self.differs(&line) {
-                differing_runs.push((line.scenario, line.seed));
+                differing_runs.push(RunId::of(&line));
             }
             true
         })?;
@@ -216,15 +229,13 @@ impl<'a> Runner<'a> {
                 Observation::NotJudged(format!("no verdict within {} s", RUN_TIMEOUT.as_secs()))
             }
         };
-        let (scenario, seed) = next_run(names, &seeds, last_run.as_ref());
+        let RunId { scenario, seed } = next_run(names, &seeds, last_run.as_ref());
         Ok(Some(Finding { scenario, seeds: seed + 1, observation, report: None }))
     }
 
     fn differs(&self, line: &RunLine) -> bool {
         let Some(hash) = &line.hash else { return false };
-        self.reference
-            .get(&(line.scenario.clone(), line.seed))
-            .is_some_and(|reference_hash| reference_hash != hash)
+        self.reference.get(&RunId::of(line)).is_some_and(|reference_hash| reference_hash != hash)
     }
 
     /// Returns the fast scenarios, most promising first, and the slow ones.
@@ -263,11 +274,8 @@ fn names_of(scenarios: &[&Listed]) -> Vec<String> {
     scenarios.iter().map(|scenario| scenario.name.clone()).collect()
 }
 
-/// Runs the reference, which must pass, and returns the trace hashes by scenario and seed.
-fn reference_hashes(
-    suites: &[Suite],
-    seeds: u64,
-) -> Result<BTreeMap<(String, u64), String>, CliError> {
+/// Runs the reference, which must pass, and returns the trace hash of each run.
+fn reference_hashes(suites: &[Suite], seeds: u64) -> Result<BTreeMap<RunId, String>, CliError> {
     let mut hashes = BTreeMap::new();
     for Suite { binary, scenarios } in suites {
         let request = Request {
@@ -281,7 +289,7 @@ fn reference_hashes(
             if line.verdict != RunVerdict::Pass {
                 failure.get_or_insert(format!("{} with seed {}", line.scenario, line.seed));
             }
-            hashes.insert((line.scenario, line.seed), line.hash.unwrap_or_default());
+            hashes.insert(RunId::of(&line), line.hash.unwrap_or_default());
         })?;
         if let Some(failure) = failure {
             return Err(CliError::failed(format!(
@@ -293,15 +301,16 @@ fn reference_hashes(
 }
 
 /// Returns the run after `last_run`, that is, the run the program failed to finish.
-fn next_run(
-    names: &[String],
-    seeds: &Range<u64>,
-    last_run: Option<&(String, u64)>,
-) -> (String, u64) {
-    let Some((scenario, seed)) = last_run else { return (names[0].clone(), seeds.start) };
+fn next_run(names: &[String], seeds: &Range<u64>, last_run: Option<&RunId>) -> RunId {
+    let Some(RunId { scenario, seed }) = last_run else {
+        return RunId { scenario: names[0].clone(), seed: seeds.start };
+    };
     if seed + 1 < seeds.end {
-        return (scenario.clone(), seed + 1);
+        return RunId { scenario: scenario.clone(), seed: seed + 1 };
     }
-    let index = names.iter().position(|name| name == scenario).map_or(0, |index| index + 1);
-    (names.get(index).unwrap_or(scenario).clone(), seeds.start)
+
+    // The scenario has used up its seeds, so the next one was running. After the last scenario,
+    // blame that one.
+    let next_index = names.iter().position(|name| name == scenario).map_or(0, |index| index + 1);
+    RunId { scenario: names.get(next_index).unwrap_or(scenario).clone(), seed: seeds.start }
 }

@@ -1,6 +1,7 @@
 //! The results for all generated mutants, by part and by kind of change.
 
 use super::harmless::Explanations;
+use super::run::RunId;
 use super::{GeneratedMutant, Outcome, Sources};
 use crate::json_lines::Finding;
 use serde_json::{Value, json};
@@ -23,7 +24,7 @@ pub(super) fn json(
         Outcome::Survived { differing_runs, first_difference } => json!({
             "verdict": "survived",
             "differ": differing_runs,
-            "first": first_difference,
+            "first": first_difference.as_ref().map(|run| (&run.scenario, run.seed)),
             "harmless": explanations.reason_for(generated, sources),
         }),
     };
@@ -51,20 +52,20 @@ fn finding_json(finding: &Finding) -> Value {
     })
 }
 
-/// The columns of the tables: the total, and one for each [`Category`].
+/// The headings of the columns that [`format_table`] prints.
 const COLUMNS: [&str; 5] = ["mutants", "found", "harmless", "missed", "not judged"];
 
-/// How a mutant is counted. The values are indexes into [`COLUMNS`].
-#[derive(Clone, Copy)]
+/// How a mutant is counted.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Category {
-    Found = 1,
+    Found,
     Harmless,
     Missed,
     NotJudged,
 }
 
-/// The numbers in a table, by row.
-type Counts<'a> = BTreeMap<&'a str, [usize; COLUMNS.len()]>;
+/// The categories of the mutants in a table, by the name of their row.
+type Categories<'a> = BTreeMap<&'a str, Vec<Category>>;
 
 /// Returns the tables, and a line for each surviving mutant without an explanation.
 pub(super) fn render_text(
@@ -72,8 +73,8 @@ pub(super) fn render_text(
     sources: &Sources,
     explanations: &Explanations,
 ) -> String {
-    let mut by_part = Counts::new();
-    let mut by_kind = Counts::new();
+    let mut by_part = Categories::new();
+    let mut by_kind = Categories::new();
     let mut missed = String::new();
     for (generated, outcome) in rows {
         let category = match outcome {
@@ -87,22 +88,24 @@ pub(super) fn render_text(
             }
             Outcome::NotJudged(_) => Category::NotJudged,
         };
-        count(&mut by_part, &generated.lab, category);
-        count(&mut by_kind, generated.mutant.kind.name(), category);
+        by_part.entry(&generated.lab).or_default().push(category);
+        by_kind.entry(generated.mutant.kind.name()).or_default().push(category);
     }
     format!("{}\n{}\n{missed}", format_table("part", &by_part), format_table("change", &by_kind))
 }
 
-fn count<'a>(counts: &mut Counts<'a>, name: &'a str, category: Category) {
-    let row = counts.entry(name).or_default();
-    row[0] += 1;
-    row[category as usize] += 1;
-}
-
-fn format_table(title: &str, counts: &Counts<'_>) -> String {
+fn format_table(title: &str, rows: &Categories<'_>) -> String {
     let mut out = format_row(title, &COLUMNS);
-    for (name, row) in counts {
-        out += &format_row(name, row);
+    for (name, categories) in rows {
+        let count = |wanted| categories.iter().filter(|category| **category == wanted).count();
+        let cells = [
+            categories.len(),
+            count(Category::Found),
+            count(Category::Harmless),
+            count(Category::Missed),
+            count(Category::NotJudged),
+        ];
+        out += &format_row(name, &cells);
     }
     out
 }
@@ -118,11 +121,11 @@ fn format_row(name: &str, cells: &[impl Display]) -> String {
 /// Describes a surviving mutant, and the first run whose trace differs from the reference's.
 fn missed_line(
     generated: &GeneratedMutant,
-    first_difference: Option<&(String, u64)>,
+    first_difference: Option<&RunId>,
     sources: &Sources,
 ) -> String {
     let traces = match first_difference {
-        Some((scenario, seed)) => format!("different trace in {scenario}, seed {seed}"),
+        Some(RunId { scenario, seed }) => format!("different trace in {scenario}, seed {seed}"),
         None => "identical traces".to_owned(),
     };
     let GeneratedMutant { path, function, mutant, .. } = generated;

@@ -272,21 +272,23 @@ fn report(
     mutant: &Mutant,
     selector: RunSelector<'_>,
 ) -> Result<String, CliError> {
-    let scenarios = suites
-        .iter()
-        .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, &*scenario.name)));
     let (requested, seeds) = match selector {
         RunSelector::Run(name, seed) => (Some(name), Seeds::Only(seed)),
         RunSelector::Scenario(name) => (Some(name), Seeds::UntilFailure(MAX_SEEDS)),
         RunSelector::First => (None, Seeds::UntilFailure(MAX_SEEDS)),
     };
-    for (suite, name) in
-        scenarios.filter(|(_, name)| requested.is_none_or(|requested| *name == requested))
-    {
-        if let Some(text) = first_failure_report(suite, name, seeds)? {
-            return Ok(text);
+    for suite in suites {
+        for scenario in &suite.scenarios {
+            if requested.is_some_and(|name| name != scenario.name) {
+                continue;
+            }
+            if let Some(text) = first_failure_report(suite, &scenario.name, seeds)? {
+                return Ok(text);
+            }
         }
     }
+
+    // No selected run fails.
     match selector {
         RunSelector::Run(name, seed) => Ok(format!("{name} no longer fails with seed {seed}\n")),
         RunSelector::Scenario(name) => Err(CliError::failed(format!(

@@ -131,11 +131,16 @@ fn flatten(tokens: TokenStream, names: &mut Vec<String>, strings: &mut Vec<Strin
 /// Returns the fixed parts of a message, without the placeholders.
 fn literal_parts(message: &str) -> Vec<&str> {
     let message = message.strip_suffix('.').unwrap_or(message);
-    let pieces = message.split('{').enumerate().map(|(index, part)| match index {
-        0 => part,
-        _ => part.split_once('}').map_or("", |(_, rest)| rest),
-    });
-    pieces.filter(|piece| !piece.trim().is_empty()).collect()
+    let mut pieces = message.split('{');
+    let mut parts = vec![pieces.next().unwrap_or_default()];
+    // Every later piece starts inside a placeholder.
+    for piece in pieces {
+        if let Some((_, after_placeholder)) = piece.split_once('}') {
+            parts.push(after_placeholder);
+        }
+    }
+    parts.retain(|part| !part.trim().is_empty());
+    parts
 }
 
 /// Returns whether the text contains these pieces of a message, with placeholders between them.

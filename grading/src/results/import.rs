@@ -141,7 +141,8 @@ pub fn soak(
         return Err(format_error("it was written by a different version"));
     }
 
-    // The report does not record its command, so reconstruct it.
+    // The report does not record its command, so reconstruct it. The number of tests depends on
+    // the package, and is set below.
     let labs: String = report.labs.iter().map(|lab| format!(" {lab}")).collect();
     let from = if report.from == 0 { String::new() } else { format!(" --from {}", report.from) };
     let command = format!("cargo labs soak{labs}{from} --seeds {}", report.seeds);
@@ -150,15 +151,15 @@ pub fn soak(
     for totals in report.scenarios {
         let package = package_of(&course.files, &totals.name)
             .ok_or_else(|| format_error(&format!("unknown scenario {}", totals.name)))?;
-        let failures =
+        let own_failures =
             report.failures.iter().filter(|failing| failing.failures.scenario == totals.name);
-        let failures = failures.map(|failing| failing.replay.clone()).collect();
+        let replays = own_failures.map(|failing| failing.replay.clone()).collect();
         let tests = corpus::test_count(&course.files, &package);
         let origin = Origin { tests, ..origin.clone() };
         replace(
             &mut all_results.entry(package).or_default().soak,
             &origin,
-            SoakResult { totals, failures },
+            SoakResult { totals, failures: replays },
         );
     }
     Ok(())

@@ -243,13 +243,17 @@ pub type ResultsByPackage = BTreeMap<String, Results>;
 /// # Errors
 /// Returns an error if a file does not contain results.
 pub fn load(files: &Files) -> Result<ResultsByPackage, CliError> {
-    let results = files.iter().filter_map(|(path, bytes)| {
-        let package = path.strip_prefix(RESULTS_DIR)?.strip_prefix('/')?.strip_suffix(".json")?;
-        let results = serde_json::from_slice(bytes)
-            .map_err(|error| CliError::usage(format!("{path} does not contain results: {error}")));
-        Some(results.map(|results| (package.to_owned(), results)))
-    });
-    results.collect()
+    let prefix = format!("{RESULTS_DIR}/");
+    let mut all_results = ResultsByPackage::new();
+    for (path, bytes) in files {
+        let Some(file_name) = path.strip_prefix(&prefix) else { continue };
+        let Some(package) = file_name.strip_suffix(".json") else { continue };
+        let results = serde_json::from_slice(bytes).map_err(|error| {
+            CliError::usage(format!("{path} does not contain results: {error}"))
+        })?;
+        all_results.insert(package.to_owned(), results);
+    }
+    Ok(all_results)
 }
 
 /// Writes the results of every package.
@@ -267,25 +271,23 @@ pub fn save(root: &Path, all_results: &ResultsByPackage) -> Result<(), CliError>
 impl Results {
     /// Returns the results as JSON, one per line, so that diffs are readable.
     pub fn to_json(&self) -> String {
-        let [mutants, variants, soak] = [
-            batches_to_json(&self.mutants),
-            batches_to_json(&self.variants),
-            batches_to_json(&self.soak),
-        ];
+        let mutants = batches_to_json(&self.mutants);
+        let variants = batches_to_json(&self.variants);
+        let soak = batches_to_json(&self.soak);
         format!("{{\n\"mutants\": {mutants},\n\"variants\": {variants},\n\"soak\": {soak}\n}}\n")
     }
 }
 
 fn batches_to_json<T: Serialize>(batches: &[Batch<T>]) -> String {
-    let batch_to_json = |Batch { origin, results }: &Batch<T>| {
-        let results: Vec<String> = results.iter().map(json).collect();
-        format!(
-            "{},\"results\":[\n{}\n]}}",
-            json(origin).trim_end_matches('}'),
-            results.join(",\n")
-        )
-    };
-    format!("[\n{}\n]", batches.iter().map(batch_to_json).collect::<Vec<_>>().join(",\n"))
+    let mut objects = Vec::new();
+    for Batch { origin, results } in batches {
+        // Reopen the origin's object, and add the results as its last field.
+        let origin_json = json(origin);
+        let unclosed_origin = origin_json.trim_end_matches('}');
+        let lines: Vec<String> = results.iter().map(json).collect();
+        objects.push(format!("{unclosed_origin},\"results\":[\n{}\n]}}", lines.join(",\n")));
+    }
+    format!("[\n{}\n]", objects.join(",\n"))
 }
 
 fn json(value: &impl Serialize) -> String {

@@ -48,19 +48,20 @@ struct FunctionVisitor<F> {
 
 impl<F: FnMut(String, &syn::Signature, &syn::Block)> FunctionVisitor<F> {
     fn add(&mut self, signature: &syn::Signature, block: &syn::Block) {
-        if signature.constness.is_none() {
-            let prefix = self
-                .self_type
-                .as_deref()
-                .map(|self_type| format!("{self_type}::"))
-                .unwrap_or_default();
-            (self.visit)(format!("{prefix}{}", signature.ident), signature, block);
+        if signature.constness.is_some() {
+            return;
         }
+        let name = match &self.self_type {
+            Some(self_type) => format!("{self_type}::{}", signature.ident),
+            None => signature.ident.to_string(),
+        };
+        (self.visit)(name, signature, block);
     }
 }
 
 impl<'ast, F: FnMut(String, &syn::Signature, &syn::Block)> Visit<'ast> for FunctionVisitor<F> {
     fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
+        // Skip modules with any `#[cfg]`, such as tests.
         if !item.attrs.iter().any(|attribute| attribute.path().is_ident("cfg")) {
             visit::visit_item_mod(self, item);
         }

@@ -67,7 +67,9 @@ pub fn keep_valid<T>(
         for error in &errors {
             let culprit =
                 error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
-            invalid.extend(culprit);
+            if let Some(number) = culprit {
+                invalid.insert(number);
+            }
         }
         if invalid.is_empty() {
             return Err(CliError::failed(format!(
@@ -102,10 +104,9 @@ pub fn combine<'a>(
 ) -> Result<BTreeMap<String, Program>, CliError> {
     let mut versions: BTreeMap<&str, Vec<Version>> = BTreeMap::new();
     for (number, generated) in (1..).zip(mutants) {
-        let text = sources.text(&generated.path);
-        let body = generated.mutant.body;
-        let text = generated.mutant.body(text, &sources.bodies(&generated.path)[body]);
-        versions.entry(&generated.path).or_default().push(Version { body, mutant: number, text });
+        let GeneratedMutant { path, mutant, .. } = generated;
+        let text = mutant.body(sources.text(path), &sources.bodies(path)[mutant.body]);
+        versions.entry(path).or_default().push(Version { body: mutant.body, mutant: number, text });
     }
 
     let mut programs = BTreeMap::new();

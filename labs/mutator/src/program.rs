@@ -46,7 +46,7 @@ pub struct Version {
 pub struct Program {
     /// The text of the file.
     pub text: String,
-    /// The byte range of each mutant's versions in the text.
+    /// For each version, the number of its mutant and its byte range in the text.
     pub ranges: Vec<(usize, Range<usize>)>,
 }
 
@@ -126,12 +126,12 @@ fn generate(
             continue;
         }
 
-        let mut arms: Vec<(usize, String)> = body_versions
-            .iter()
-            .map(|version| (version.mutant, with_limits(&version.text)))
-            .collect();
+        let mut arms = Vec::new();
+        for version in body_versions {
+            arms.push(Arm { mutant: version.mutant, body: with_limits(&version.text) });
+        }
         if let Some(path) = path {
-            arms.push((PROBE, with_coverage(path, original, &body.bytes)?));
+            arms.push(Arm { mutant: PROBE, body: with_coverage(path, original, &body.bytes)? });
         }
         write_dispatch(selector, &arms, &with_limits(&original[body.bytes]), &mut program);
     }
@@ -139,10 +139,17 @@ fn generate(
     Ok(program)
 }
 
+/// An arm of the `match` that selects a version of a function.
+struct Arm {
+    /// The number that selects it.
+    mutant: usize,
+    body: String,
+}
+
 /// Writes a function body that runs the selected version.
-fn write_dispatch(selector: &str, arms: &[(usize, String)], original: &str, program: &mut Program) {
+fn write_dispatch(selector: &str, arms: &[Arm], original: &str, program: &mut Program) {
     let _ = write!(program.text, "{{\n    {selector} {{");
-    for (mutant, body) in arms {
+    for Arm { mutant, body } in arms {
         let _ = write!(program.text, "\n        {mutant} => ");
         let start = program.text.len();
         program.text.push_str(body);
@@ -221,10 +228,10 @@ fn with_loop_limits(body: &str, max_iterations: u32) -> String {
     loops.visit_block(&block);
 
     // If two insertions have the same position, the one for the outer loop comes first.
-    loops.insertions.sort_by_key(|(offset, _)| *offset);
+    loops.insertions.sort_by_key(|insertion| insertion.offset);
     let mut out = String::with_capacity(body.len());
     let mut copied_until = 0;
-    for (offset, text) in loops.insertions {
+    for Insertion { offset, text } in loops.insertions {
         out.push_str(&body[copied_until..offset]);
         out.push_str(&text);
         copied_until = offset;
@@ -233,9 +240,15 @@ fn with_loop_limits(body: &str, max_iterations: u32) -> String {
     out
 }
 
-/// The text to insert at each position, and the maximum number of iterations.
+/// Text to insert at a byte offset of a function body.
+struct Insertion {
+    offset: usize,
+    text: String,
+}
+
+/// Collects the insertions that limit the loops of a function body.
 struct LoopLimiter {
-    insertions: Vec<(usize, String)>,
+    insertions: Vec<Insertion>,
     max_iterations: u32,
 }
 
@@ -247,9 +260,10 @@ impl LoopLimiter {
         let max = self.max_iterations;
         let check =
             format!(" __turns += 1; if __turns > {max} {{ panic!(\"a loop never ends\") }} ");
-        self.insertions.push((node.start, "{ let mut __turns = 0_u32; ".to_owned()));
-        self.insertions.push((body_start, check));
-        self.insertions.push((node.end, " }".to_owned()));
+        self.insertions
+            .push(Insertion { offset: node.start, text: "{ let mut __turns = 0_u32; ".to_owned() });
+        self.insertions.push(Insertion { offset: body_start, text: check });
+        self.insertions.push(Insertion { offset: node.end, text: " }".to_owned() });
     }
 }
 

@@ -80,7 +80,7 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let mut regions: Vec<Region> = Vec::new();
     for (line, marker) in markers {
         let error_at = |message: &str| MarkerError { line, message: message.to_owned() };
-        let (lab, message) = parse_lab_and_description(marker).ok_or_else(|| {
+        let (lab, description) = parse_lab_and_description(marker).ok_or_else(|| {
             error_at("invalid marker; expected `// region lab2a: What the student has to write.`")
         })?;
         let function = function_below(line, &functions, &lines).ok_or_else(|| {
@@ -101,7 +101,7 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
 
         regions.push(Region {
             lab: lab.to_owned(),
-            description: message.to_owned(),
+            description: description.to_owned(),
             function: function.name.clone(),
             output: function.output.clone().map(|output| text[output].to_owned()),
             line,
@@ -132,16 +132,16 @@ fn parse_lab_and_description(rest: &str) -> Option<(&str, &str)> {
 /// Returns the next function below this line, if there are only comments, blank lines and the
 /// function's own attributes in between.
 fn function_below<'a>(
-    marker: usize,
+    marker_line: usize,
     functions: &'a [Function],
     lines: &[&str],
 ) -> Option<&'a Function> {
     let next = functions
         .iter()
-        .filter(|function| function.line > marker)
+        .filter(|function| function.line > marker_line)
         .min_by_key(|function| function.line)?;
     let mut lines_between =
-        lines.iter().take(next.first_line - 1).skip(marker).map(|line| line.trim());
+        lines.iter().take(next.first_line - 1).skip(marker_line).map(|line| line.trim());
     if lines_between.all(|line| line.is_empty() || line.starts_with("//")) {
         Some(next)
     } else {
@@ -210,10 +210,10 @@ pub fn solution_markers(text: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-/// Returns a body that fails with the region's sentence, formatted as rustfmt would format it.
+/// Returns a body that fails with the region's description, formatted as rustfmt would format it.
 pub fn stub(region: &Region) -> String {
-    let Region { lab, description: sentence, function, indent, .. } = region;
-    let message = format!("{lab}: {function}: {sentence}");
+    let Region { lab, description, function, indent, .. } = region;
+    let message = format!("{lab}: {function}: {description}");
     let mut call = format!("{indent}    labrpc::not_implemented!({message:?})");
     if call.chars().count() > MAX_LINE_WIDTH {
         call = format!(

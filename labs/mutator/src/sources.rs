@@ -7,6 +7,7 @@ use labs::files::Files;
 use labs::student_files::{Part, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::ops::Range;
 use std::path::Path;
 
 /// A generated mutant and its location.
@@ -44,17 +45,20 @@ impl GeneratedMutant {
     /// Returns a key that is stable across edits to the surrounding code: the change, its line of
     /// code, and a counter if the same change can be made several times on that line.
     pub fn key(&self, text: &str) -> String {
-        let start = text[..self.mutant.at.start].rfind('\n').map_or(0, |newline| newline + 1);
-        let end = text[start..].find('\n').map_or(text.len(), |length| start + length);
-        let old = text[self.mutant.at.clone()].lines().next().unwrap_or_default();
+        let Range { start, end } = self.mutant.at;
+        let line_start = text[..start].rfind('\n').map_or(0, |newline| newline + 1);
+        let line = text[line_start..].lines().next().unwrap_or_default();
+
+        // Count how often the replaced code occurs earlier in the line.
+        let old = text[start..end].lines().next().unwrap_or_default();
         let earlier_matches =
-            if old.is_empty() { 0 } else { text[start..self.mutant.at.start].matches(old).count() };
+            if old.is_empty() { 0 } else { text[line_start..start].matches(old).count() };
         let occurrence = if earlier_matches == 0 {
             String::new()
         } else {
             format!(" ({})", earlier_matches + 1)
         };
-        format!("{}{occurrence} in `{}`", self.mutant.describe(text), text[start..end].trim())
+        format!("{}{occurrence} in `{}`", self.mutant.describe(text), line.trim())
     }
 }
 

@@ -27,13 +27,13 @@ pub(crate) enum Timeout {
 impl Timeout {
     /// Returns the time limit for a call with this context.
     pub(crate) fn of(context: &Context) -> Timeout {
-        if u128::from(context.trace_context.trace_id) == mark(context.deadline) {
+        if u128::from(context.trace_context.trace_id) == default_marker(context.deadline) {
             return Timeout::Default;
         }
         // Round up to milliseconds. This hides the real time that has passed on platforms where the
         // simulation cannot replace the clock.
-        let left = context.deadline.saturating_duration_since(Instant::now());
-        Timeout::Millis(u64::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX))
+        let remaining = context.deadline.saturating_duration_since(Instant::now());
+        Timeout::Millis(u64::try_from(remaining.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX))
     }
 
     pub(crate) fn duration(self) -> Duration {
@@ -48,7 +48,7 @@ impl Timeout {
         let mut context = labrpc::context();
         context.deadline = Instant::now() + self.duration();
         let trace_id = match self {
-            Timeout::Default => mark(context.deadline),
+            Timeout::Default => default_marker(context.deadline),
             Timeout::Millis(_) => 0,
         };
         context.trace_context.trace_id = trace_id.into();
@@ -57,8 +57,9 @@ impl Timeout {
 }
 
 /// Returns the trace ID that marks a deadline as the default one. It differs for each deadline, so
-/// changing the deadline invalidates it. It is 1 for that of `labrpc::context`, and never 0.
-fn mark(deadline: Instant) -> u128 {
+/// changing the deadline invalidates it. It is 1 for the deadline of `labrpc::context`, and never
+/// 0, which is the trace ID of a context with an explicit deadline.
+fn default_marker(deadline: Instant) -> u128 {
     // An `Instant` has no numeric value, so encode its distance from a fixed one: in the low 64
     // bits if it is later, and in the high ones if it is earlier.
     let base = labrpc::context().deadline;

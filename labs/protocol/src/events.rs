@@ -52,12 +52,13 @@ impl State {
         successors(id.and_then(|id| self.spans.get(&id)), |span| self.spans.get(&span.parent?))
     }
 
-    /// Returns the first record of a span.
-    fn start(&self, id: Option<u64>) -> Option<Stamp> {
+    /// Returns the stamp of a span's `SpanStart` record.
+    fn start_stamp(&self, id: Option<u64>) -> Option<Stamp> {
         self.spans.get(&id?)?.start
     }
 
-    /// Returns the current fields of a span and its ancestors. The innermost of a name wins.
+    /// Returns the current fields of a span and its ancestors. If several have a field of the same
+    /// name, the innermost span's value wins.
     fn fields(&self, id: Option<u64>) -> Fields {
         let mut fields = Fields::new();
         for (name, value) in self.scope(id).flat_map(|span| &span.fields) {
@@ -174,7 +175,7 @@ pub(crate) fn current_span() -> CallerSpan {
                 late_fields.push((name.clone(), value.to_string()));
             }
         }
-        CallerSpan { start: state.start(id), late_fields }
+        CallerSpan { start: state.start_stamp(id), late_fields }
     })
 }
 
@@ -201,13 +202,14 @@ fn add_late_fields(id: &Id, fields: Fields) {
 /// Returns the name that `name:` gave an event. The default is `event FILE:LINE`.
 fn explicit_name(metadata: &Metadata<'static>) -> Option<&'static str> {
     let default = format!("event {}:{}", metadata.file()?, metadata.line()?);
-    Some(metadata.name()).filter(|name| *name != default)
+    if metadata.name() == default { None } else { Some(metadata.name()) }
 }
 
 struct RecordingSubscriber;
 
 impl Subscriber for RecordingSubscriber {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        // Leave out the events of the RPC libraries, and the trace records that `labrpc` emits.
         let target = metadata.target();
         !matches!(target.split("::").next(), Some("tarpc" | "labrpc")) && target != "raftlab::trace"
     }
@@ -227,7 +229,7 @@ impl Subscriber for RecordingSubscriber {
         let parent =
             if event.is_contextual() { innermost_span() } else { event.parent().map(Id::into_u64) };
         let (span, mut fields) =
-            STATE.with_borrow(|state| (state.start(parent), state.fields(parent)));
+            STATE.with_borrow(|state| (state.start_stamp(parent), state.fields(parent)));
         fields.extend(collector.fields);
         if *metadata.level() != Level::INFO {
             fields.insert(LEVEL_FIELD.to_owned(), metadata.level().as_str().into());
@@ -256,7 +258,7 @@ impl Subscriber for RecordingSubscriber {
         let recorder = if continues_caller { None } else { recorder() };
         let start = recorder.as_ref().map(|recorder| {
             let name = metadata.name().to_owned();
-            let parent = STATE.with_borrow(|state| state.start(parent));
+            let parent = STATE.with_borrow(|state| state.start_stamp(parent));
             recorder.record(Event::SpanStart { name, fields: fields.clone(), parent }, None, None)
         });
         let late_fields = BTreeSet::new();
@@ -308,8 +310,8 @@ impl Subscriber for RecordingSubscriber {
         let Some(mut span) = release(&id) else { return false };
         // Record the span's end. Its parent ends too if this was the last reference to it.
         loop {
-            if let OpenSpan { metadata, recorder: Some(recorder), start: Some(span), .. } = &span {
-                let event = Event::SpanEnd { name: metadata.name().to_owned(), span: *span };
+            if let OpenSpan { metadata, recorder: Some(recorder), start: Some(start), .. } = &span {
+                let event = Event::SpanEnd { name: metadata.name().to_owned(), span: *start };
                 recorder.record(event, None, None);
             }
             let Some(parent) = span.parent.and_then(|id| release(&Id::from_u64(id))) else {

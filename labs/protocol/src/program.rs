@@ -83,8 +83,7 @@ fn run(
     client: impl AsyncFnOnce(Node),
 ) -> Result<(), Error> {
     let [id, directory, addresses @ ..] = arguments else { return Err(Error::Usage) };
-    let servers =
-        u8::try_from(addresses.len()).ok().filter(|count| *count > 0).ok_or(Error::Usage)?;
+    let Ok(servers @ 1..) = u8::try_from(addresses.len()) else { return Err(Error::Usage) };
     let id: schema::Node = id.to_lowercase().parse()?;
     match id {
         schema::Node::Server(Server(number)) if number <= servers => {}

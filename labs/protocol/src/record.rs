@@ -65,21 +65,21 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 // notes what a type asks for while it is deserialized. Most of serde's methods differ only in their
 // signatures, so macros implement them.
 
-type Step<T = ()> = Result<T, fmt::Error>;
+type Fallible<T = ()> = Result<T, fmt::Error>;
 type Name = &'static str;
 
 /// Implements the methods of `Serializer` that add a primitive, or at most the name of a variant.
 macro_rules! serialize {
     // `method: type` adds the type.
     ($($method:ident: $type:ty),*) => { $(
-        fn $method(self, _: $type) -> Step {
+        fn $method(self, _: $type) -> Fallible {
             self.add(stringify!($type));
             Ok(())
         }
     )* };
     // `method(types; variant, types) -> output` ignores all arguments except the variant's name.
     ($($method:ident($($type:ty),* $(; $variant:ident, $($rest:ty),*)?) -> $output:tt),*) => { $(
-        fn $method(self, $(_: $type,)* $($variant: Name, $(_: $rest),*)?) -> Step<$output> {
+        fn $method(self, $(_: $type,)* $($variant: Name, $(_: $rest),*)?) -> Fallible<$output> {
             $(self.names.insert($variant);)?
             Ok(serialize!(@ self $output))
         }
@@ -117,15 +117,15 @@ impl Serializer for &mut Shape<'static> {
         serialize_struct_variant(Name, u32; variant, usize) -> Self
     }
 
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Step {
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Fallible {
         value.serialize(self)
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: Name, value: &T) -> Step {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: Name, value: &T) -> Fallible {
         value.serialize(self)
     }
 
-    fn serialize_newtype_variant<T>(self, _: Name, _: u32, variant: Name, value: &T) -> Step
+    fn serialize_newtype_variant<T>(self, _: Name, _: u32, variant: Name, value: &T) -> Fallible
     where
         T: Serialize + ?Sized,
     {
@@ -146,12 +146,12 @@ macro_rules! serialize_parts {
             type Ok = ();
             type Error = fmt::Error;
 
-            $(fn $method<T: Serialize + ?Sized>(&mut self, $($key: Name,)? value: &T) -> Step {
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($key: Name,)? value: &T) -> Fallible {
                 $(self.names.insert($key);)?
                 value.serialize(&mut **self)
             })*
 
-            fn end(self) -> Step {
+            fn end(self) -> Fallible {
                 Ok(())
             }
         }

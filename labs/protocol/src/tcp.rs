@@ -17,12 +17,18 @@ use tarpc::context::Context;
 use tarpc::{RequestName, ServerError};
 
 #[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {0}: {1}. Choose another address")]
-pub(crate) struct ListenError(String, io::Error);
+#[error("cannot listen on {address}: {cause}. Choose another address")]
+pub(crate) struct ListenError {
+    address: String,
+    cause: io::Error,
+}
 
 /// How often a client that serves something tells the servers its address, which they forget when
 /// they restart.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The service named in a request that only announces a client's address. No node serves it.
+const ANNOUNCEMENT: &str = "";
 
 /// A request for any service, so that a node needs only one port.
 #[derive(Debug, Serialize, Deserialize)]
@@ -62,7 +68,7 @@ impl TcpNetwork {
         let directory = SharedDirectory::default();
         for (number, address) in (1..=u8::MAX).zip(addresses) {
             let peer = Peer { link: connect(address), announced_address: None };
-            directory.0.borrow_mut().peers.insert(Server(number).into(), peer);
+            directory.inner.borrow_mut().peers.insert(Server(number).into(), peer);
         }
 
         // A server listens on its given address. A client takes any port, and tells the servers.
@@ -72,7 +78,7 @@ impl TcpNetwork {
         };
         let listener = Listener::bind(&bind_address)
             .await
-            .map_err(|error| ListenError(bind_address, error))?;
+            .map_err(|cause| ListenError { address: bind_address, cause })?;
         let address = if id.server().is_none() { Some(listener.local_addr()) } else { None };
 
         let handler = ServiceHandler::new(id, Rc::new(|| None), directory.clone());
@@ -80,13 +86,13 @@ impl TcpNetwork {
     }
 
     fn open(&self, to: Node, service: &'static str, timeout: Duration) -> Rc<dyn Wire> {
-        let link = self.directory.0.borrow().peers.get(&to).map(|peer| peer.link.clone());
+        let link = self.directory.inner.borrow().peers.get(&to).map(|peer| peer.link.clone());
         Rc::new(TcpWire { to, link, service, address: self.address, timeout })
     }
 
-    /// Keeps telling a server this client's address, in a request that names no service.
+    /// Keeps telling a server this client's address.
     fn announce_to(&self, server: Server) {
-        let wire = self.open(server.into(), "", CALL_TIMEOUT);
+        let wire = self.open(server.into(), ANNOUNCEMENT, CALL_TIMEOUT);
         let packet = Packet { from: self.id, stamp: None, body: Vec::new() };
         tokio::spawn(async move {
             loop {
@@ -114,6 +120,7 @@ impl Network for TcpNetwork {
     }
 
     fn wire_to(&self, to: Node, service: &'static str, _: &str) -> Rc<dyn Wire> {
+        // The stub enforces each call's deadline, so the wire needs no timeout.
         self.open(to, service, Duration::MAX)
     }
 
@@ -123,13 +130,15 @@ impl Network for TcpNetwork {
 
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>) {
         // With its first service, a client starts to announce its address.
-        let is_first_service = self.directory.0.borrow().services.is_empty();
+        let is_first_service = self.directory.inner.borrow().services.is_empty();
         if self.address.is_some() && is_first_service {
-            for server in self.directory.0.borrow().peers.keys().filter_map(|node| node.server()) {
+            for server in
+                self.directory.inner.borrow().peers.keys().filter_map(|node| node.server())
+            {
                 self.announce_to(server);
             }
         }
-        self.directory.0.borrow_mut().services.insert(service, handler);
+        self.directory.inner.borrow_mut().services.insert(service, handler);
     }
 }
 
@@ -138,6 +147,7 @@ struct TcpWire {
     /// `None` if the node's address is unknown.
     link: Option<Link>,
     service: &'static str,
+    /// Where the caller accepts calls, if it is a client.
     address: Option<SocketAddr>,
     timeout: Duration,
 }
@@ -164,7 +174,9 @@ impl Wire for TcpWire {
 
 /// A handle to the directory. As a service, it passes each incoming request to its handler.
 #[derive(Clone, Default)]
-struct SharedDirectory(Rc<RefCell<Directory>>);
+struct SharedDirectory {
+    inner: Rc<RefCell<Directory>>,
+}
 
 /// The services of this node, and the other nodes that it can call.
 #[derive(Default)]
@@ -197,10 +209,10 @@ impl tarpc::server::Serve for SharedDirectory {
     async fn serve(self, _: Context, envelope: Envelope) -> Result<Self::Resp, ServerError> {
         let Envelope { service, packet, address } = envelope;
         if let Some(address) = address {
-            self.0.borrow_mut().learn_address(packet.from, address);
+            self.inner.borrow_mut().learn_address(packet.from, address);
         }
 
-        let handler = self.0.borrow().services.get(&*service).cloned();
+        let handler = self.inner.borrow().services.get(&*service).cloned();
         match handler {
             Some(handler) => handler.handle(packet).await,
             None => Err(not_found(format!("the node does not serve {service}"))),

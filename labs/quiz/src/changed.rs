@@ -1,4 +1,7 @@
-//! Builds the student's code and all of its mutants into one program.
+//! Builds the student's code and many mutants of it into one program.
+//!
+//! The quiz calls a mutant a *change*, as its questions do. Changes are numbered from 1, and an
+//! environment variable enables one of them when the program starts.
 
 use labs::error::CliError;
 use labs::fingerprint;
@@ -13,6 +16,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+/// The number that enables no change, so that the student's code runs as it is.
+pub(crate) const UNCHANGED: usize = 0;
 /// Changes from earlier parts are added until there are at least this many.
 const MIN_CHANGES: usize = 150;
 
@@ -25,7 +30,7 @@ pub struct MutatedProgram {
     pub sources: Sources,
     /// The changes, numbered from 1.
     pub changes: Vec<GeneratedMutant>,
-    /// The built programs and their tests.
+    /// The test binaries, each with its tests.
     pub suites: Vec<Suite>,
     /// Identifies the code and the changes from which the program was built.
     pub fingerprint: String,
@@ -35,11 +40,28 @@ pub struct MutatedProgram {
 #[derive(Debug, Serialize, Deserialize)]
 struct CachedBuild {
     /// The fingerprint of what was built.
-    code: String,
-    /// The changes that compile, as indexes into the full list.
-    kept: Vec<usize>,
-    /// The path of each binary, and the directory of its package.
-    programs: Vec<(PathBuf, PathBuf)>,
+    #[serde(rename = "code")]
+    fingerprint: String,
+    /// The changes that compile, as indexes into the list of candidates.
+    #[serde(rename = "kept")]
+    valid_indexes: Vec<usize>,
+    #[serde(rename = "programs")]
+    binaries: Vec<CachedBinary>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct CachedBinary {
+    path: PathBuf,
+    /// The directory of its package.
+    directory: PathBuf,
+}
+
+/// Identifies a function in the student's code.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct FunctionId {
+    path: String,
+    /// The function's index among the bodies in that file.
+    body: usize,
 }
 
 impl MutatedProgram {
@@ -70,88 +92,106 @@ impl MutatedProgram {
         // Reuse the previous build if it is of the same code.
         let directory = sharing::copy_directory(&workspace.root, "mutants")?;
         let cache_file = directory.join(format!("{part}.json"));
-        let code = fingerprint::code(&files)?;
-        let code = format!("{code}-{}-{FORMAT_VERSION}", candidates.len());
+        let code_fingerprint = fingerprint::code(&files)?;
+        let fingerprint = format!("{code_fingerprint}-{}-{FORMAT_VERSION}", candidates.len());
         let root = workspace.root.clone();
-        if let Some((changes, suites)) = load_cached_build(&cache_file, &code, &candidates) {
-            return Ok(MutatedProgram { root, sources, changes, suites, fingerprint: code });
+        if let Some((changes, suites)) = load_cached_build(&cache_file, &fingerprint, &candidates) {
+            return Ok(MutatedProgram { root, sources, changes, suites, fingerprint });
         }
 
         // Otherwise, replace it.
-        remove_programs(&cache_file);
+        remove_cached_binaries(&cache_file);
         let mut tree = Tree::open(&workspace.root, &files)?;
         tree.build_quickly();
         // The name must be unique, because parts share packages and workspaces share build
         // directories.
-        let name = format!("{part}-{code}");
+        let name = format!("{part}-{fingerprint}");
         let (changes, suites) =
             compile::build(&mut tree, &sources, &package, &name, candidates.clone())?;
         drop(tree);
-        store_cached_build(&cache_file, &code, &candidates, &changes, &suites);
-        Ok(MutatedProgram { root, sources, changes, suites, fingerprint: code })
+        store_cached_build(&cache_file, &fingerprint, &candidates, &changes, &suites);
+        Ok(MutatedProgram { root, sources, changes, suites, fingerprint })
     }
 
     /// Whether runs can be converted to scripts. Only the Raft tests support this.
     pub fn has_scripts(&self) -> bool {
         self.changes.first().is_some_and(|change| change.package == "raft")
     }
-
-    /// Returns the program with change `number` enabled. Number 0 is the student's unchanged code.
-    pub fn program(&self, binary: &Binary, number: usize) -> Binary {
-        binary.with_variable(MUTANT_VAR, &number.to_string())
-    }
 }
 
-/// Deletes the binaries from the previous build.
-fn remove_programs(cache_file: &Path) {
-    let cache = std::fs::read(cache_file)
-        .ok()
-        .and_then(|text| serde_json::from_slice::<CachedBuild>(&text).ok());
-    for (path, _) in cache.into_iter().flat_map(|cache| cache.programs) {
+/// Returns a test binary with the change that has this number enabled.
+pub(crate) fn with_change(binary: &Binary, number: usize) -> Binary {
+    binary.with_variable(MUTANT_VAR, &number.to_string())
+}
+
+/// Returns `None` if the file is missing or invalid.
+fn read_cache(cache_file: &Path) -> Option<CachedBuild> {
+    let json = std::fs::read(cache_file).ok()?;
+    serde_json::from_slice(&json).ok()
+}
+
+fn remove_cached_binaries(cache_file: &Path) {
+    let Some(cache) = read_cache(cache_file) else { return };
+    for binary in cache.binaries {
         // The file may have been deleted already.
-        let _ = std::fs::remove_file(path);
+        let _ = std::fs::remove_file(binary.path);
     }
 }
 
 /// Records a build for [`load_cached_build`]. `changes` are the `candidates` that compile.
 fn store_cached_build(
     cache_file: &Path,
-    code: &str,
+    fingerprint: &str,
     candidates: &[GeneratedMutant],
     changes: &[GeneratedMutant],
     suites: &[Suite],
 ) {
-    let mut cache = CachedBuild { code: code.to_owned(), kept: Vec::new(), programs: Vec::new() };
+    let mut cache = CachedBuild {
+        fingerprint: fingerprint.to_owned(),
+        valid_indexes: Vec::new(),
+        binaries: Vec::new(),
+    };
     for (index, candidate) in candidates.iter().enumerate() {
         if changes
             .iter()
             .any(|change| change.path == candidate.path && change.mutant == candidate.mutant)
         {
-            cache.kept.push(index);
+            cache.valid_indexes.push(index);
         }
     }
     for Suite { binary, .. } in suites {
-        cache.programs.push((binary.path().to_owned(), binary.directory().to_owned()));
+        cache.binaries.push(CachedBinary {
+            path: binary.path().to_owned(),
+            directory: binary.directory().to_owned(),
+        });
     }
 
     // If the cache entry cannot be written, the next run builds the program again.
     let _ = std::fs::write(cache_file, serde_json::to_vec(&cache).unwrap_or_default());
 }
 
-/// Returns the cached build if it is valid for this code.
+/// Returns the changes and test binaries of the cached build, if it has this fingerprint and its
+/// binaries still exist.
 fn load_cached_build(
     cache_file: &Path,
-    code: &str,
+    fingerprint: &str,
     candidates: &[GeneratedMutant],
 ) -> Option<(Vec<GeneratedMutant>, Vec<Suite>)> {
-    let cache: CachedBuild = serde_json::from_slice(&std::fs::read(cache_file).ok()?).ok()?;
-    if cache.code != code || cache.programs.iter().any(|(path, _)| !path.is_file()) {
+    let cache = read_cache(cache_file)?;
+    if cache.fingerprint != fingerprint
+        || cache.binaries.iter().any(|binary| !binary.path.is_file())
+    {
         return None;
     }
-    let changes: Option<Vec<GeneratedMutant>> =
-        cache.kept.iter().map(|index| candidates.get(*index).cloned()).collect();
-    let programs = cache.programs.into_iter().map(|(path, directory)| Binary::at(path, directory));
-    Some((changes?, list_suites(programs.collect()).ok()?))
+
+    let mut changes = Vec::new();
+    for index in cache.valid_indexes {
+        changes.push(candidates.get(index)?.clone());
+    }
+    let binaries =
+        cache.binaries.into_iter().map(|binary| Binary::at(binary.path, binary.directory));
+    let suites = list_suites(binaries.collect()).ok()?;
+    Some((changes, suites))
 }
 
 /// Selects the changes for a part. If the part has too few, changes from earlier parts are added,
@@ -171,14 +211,18 @@ pub fn select_changes(
         return Vec::new();
     };
 
-    // Group the package's changes by function, and put the preferred functions first.
-    let mut functions: BTreeMap<(String, usize), Vec<GeneratedMutant>> = BTreeMap::new();
+    // Group the package's changes by function.
+    let mut functions: BTreeMap<FunctionId, Vec<GeneratedMutant>> = BTreeMap::new();
     for change in candidates.into_iter().filter(|change| change.package == package) {
-        functions.entry((change.path.clone(), change.mutant.body)).or_default().push(change);
+        let function = FunctionId { path: change.path.clone(), body: change.mutant.body };
+        functions.entry(function).or_default().push(change);
     }
     let mut functions: Vec<Vec<GeneratedMutant>> = functions.into_values().collect();
-    let size = functions.iter().map(Vec::len).sum::<usize>();
-    fastrand::Rng::with_seed(size as u64).shuffle(&mut functions);
+
+    // Shuffle the functions, and put the preferred ones first. The seed depends only on the code,
+    // because the cached build refers to the selected changes by index.
+    let change_count = functions.iter().map(Vec::len).sum::<usize>();
+    fastrand::Rng::with_seed(change_count as u64).shuffle(&mut functions);
     functions.sort_by_key(|changes| (changes[0].lab != part, !changes[0].is_student_code));
 
     // Add whole functions until the limit is reached.

@@ -43,9 +43,9 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let seed = arguments.seed();
     let part = arguments.part.as_str();
-    let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+    let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
 
-    let is_core = list.part(part).is_some_and(Part::is_core);
+    let is_core = student_files.part(part).is_some_and(Part::is_core);
     if is_core && !arguments.page && !arguments.runs {
         let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
         return run_in_terminal(|number| quiz.question(number), arguments, seed);
@@ -108,10 +108,14 @@ fn run_in_browser(
     generator.with_scripts = true;
     let mut questions = Vec::new();
     while questions.len() < arguments.count.get() {
-        let Some(question) = generator.what_next(questions.len() % 2 == 1)? else { break };
-        questions.extend(question.to_page_json());
+        // Alternate between questions about Raft and about the student's own design.
+        let is_about_own_code = questions.len() % 2 == 1;
+        let Some(question) = generator.what_next(is_about_own_code)? else { break };
+        if let Some(json) = question.to_page_json() {
+            questions.push(json);
+        }
     }
-    let program = generator.code().suites.first().map(|suite| suite.binary.path().to_owned());
+    let binary = generator.program().suites.first().map(|suite| suite.binary.path().to_owned());
     if questions.is_empty() {
         return Err(CliError::usage(format!(
             "--page is not available for {}; run the command without --page to answer questions in \
@@ -130,7 +134,7 @@ fn run_in_browser(
         export: None,
         port: arguments.port,
         no_browser: arguments.no_browser,
-        binary: program,
+        binary,
         questions: Some(file),
     })
 }
@@ -177,11 +181,14 @@ pub fn format_explanation(question: &Question, answer: usize) -> String {
     if !question.after.is_empty() {
         out.push_str(&format!("\n{}\n", question.after));
     }
-    for (number, choice) in question.choices.iter().enumerate() {
-        if number != question.right && (is_correct || number == answer) {
-            out.push_str(&wrap(&format!("  {} {}", number + 1, choice.why), "    "));
+
+    // After a correct answer, explain every wrong choice. Otherwise, explain only the chosen one.
+    for (index, choice) in question.choices.iter().enumerate() {
+        if index != question.right && (is_correct || index == answer) {
+            out.push_str(&wrap(&format!("  {} {}", index + 1, choice.why), "    "));
         }
     }
+
     out.push_str(&wrap(
         &format!("  Lines that determine the answer: {}", question.lines.join(", ")),
         "    ",
@@ -196,7 +203,7 @@ pub fn format_explanation(question: &Question, answer: usize) -> String {
     out
 }
 
-/// Reads the number of a choice. Returns `None` if the user quits.
+/// Reads the number of a choice, and returns its index. Returns `None` if the user quits.
 fn read_answer(choice_count: usize) -> std::io::Result<Option<usize>> {
     loop {
         print!("\nYour answer (1 to {choice_count}, or q to quit): ");

@@ -65,10 +65,10 @@ impl Fork {
 
     /// Returns the step in which a server behaves differently in the other run, if there is one.
     pub fn between(original: &Trace, other: &Trace) -> Option<Fork> {
-        let (index, other) = original.diverges_from(other)?;
+        let (index, other_records) = original.diverges_from(other)?;
         let records = original.records();
-        let fork = Fork::at(&records, index, &other)?;
-        if fork.outcome(&records[index..]) == fork.outcome(&other) {
+        let fork = Fork::at(&records, index, &other_records)?;
+        if fork.outcome(&records[index..]) == fork.outcome(&other_records) {
             return None;
         }
         Some(fork)
@@ -78,11 +78,13 @@ impl Fork {
     pub fn end(self, records: &[Record]) -> usize {
         let same_time_records =
             records[self.position..].iter().take_while(|record| record.t_ns == self.step.t_ns);
-        let last = same_time_records
-            .enumerate()
-            .filter(|(_, record)| record.at.node == self.step.node)
-            .last();
-        self.position + last.map_or(0, |(index, _)| index)
+        let mut end = self.position;
+        for (offset, record) in same_time_records.enumerate() {
+            if record.at.node == self.step.node {
+                end = self.position + offset;
+            }
+        }
+        end
     }
 
     /// Returns what the server does from this position on, as short phrases.

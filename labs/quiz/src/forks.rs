@@ -1,5 +1,6 @@
 //! Replays a run with each change that can affect it. All questions are based on these replays.
 
+use crate::changed::UNCHANGED;
 use crate::fork::Fork;
 use crate::maker::QuestionGenerator;
 use crate::played::{ChangeEffect, Failures, Outcomes, ReplayedRun, Run, consequence};
@@ -39,7 +40,7 @@ impl QuestionGenerator {
         replayed: &'a ReplayedRun,
     ) -> Vec<&'a (Fork, Outcomes)> {
         let mut forks: Vec<_> = replayed.forks.iter().collect();
-        forks.retain(|(fork, _)| !self.used_moments.contains(&replayed.moment(*fork)));
+        forks.retain(|(fork, _)| !self.used_forks.contains(&replayed.fork_id(*fork)));
         self.rng.shuffle(&mut forks);
         forks.sort_by_key(|(_, outcomes)| {
             self.used_functions.contains(&self.function_name(outcomes))
@@ -54,13 +55,18 @@ impl QuestionGenerator {
         records: &[Record],
         numbers: &[usize],
     ) -> Result<BTreeMap<usize, ChangeEffect>, CliError> {
-        self.replay_each(run, numbers, |other: Trace| {
-            let rule = consequence(&other.line, Failures::RulesOnly);
-            let consequence = consequence(&other.line, Failures::All);
-            let fork = run.trace.diverges_from(&other).and_then(|(index, other)| {
-                Fork::at(records, index, &other).map(|fork| (fork, fork.outcome(&other)))
-            });
-            Some(ChangeEffect { fork, rule, consequence })
+        self.replay_each(run, numbers, |changed: Trace| {
+            let mut effect = ChangeEffect {
+                fork: None,
+                rule_consequence: consequence(&changed.line, Failures::RulesOnly),
+                consequence: consequence(&changed.line, Failures::All),
+            };
+            if let Some((index, changed_records)) = run.trace.diverges_from(&changed)
+                && let Some(fork) = Fork::at(records, index, &changed_records)
+            {
+                effect.fork = Some((fork, fork.outcome(&changed_records)));
+            }
+            Some(effect)
         })
     }
 
@@ -71,27 +77,26 @@ impl QuestionGenerator {
         replayed: &ReplayedRun,
         changes: &[usize],
     ) -> Result<bool, CliError> {
-        // Number 0 is the unchanged code.
         let original = &replayed.run.trace;
-        let is_same =
-            self.replay_each(&replayed.run, &[0], |replay| Some(replay.is_same_as(original)))?;
-        if is_same.get(&0) != Some(&true) {
+        let is_same = self
+            .replay_each(&replayed.run, &[UNCHANGED], |replay| Some(replay.is_same_as(original)))?;
+        if is_same.get(&UNCHANGED) != Some(&true) {
             return Ok(false);
         }
 
-        let replay = self.measure_effects(&replayed.run, &replayed.records, changes)?;
-        Ok(changes.iter().all(|change| replay.get(change) == replayed.effects.get(change)))
+        let effects = self.measure_effects(&replayed.run, &replayed.records, changes)?;
+        Ok(changes.iter().all(|change| effects.get(change) == replayed.effects.get(change)))
     }
 
     /// Records what a question was about, so that it is not asked again.
     pub(crate) fn mark_used(&mut self, replayed: &ReplayedRun, fork: Fork, outcomes: &Outcomes) {
         self.used_functions.push(self.function_name(outcomes));
-        self.used_moments.insert(replayed.moment(fork));
+        self.used_forks.insert(replayed.fork_id(fork));
     }
 
-    /// Returns the function that contains these changes.
+    /// Returns the function that contains the first change that leads to one of these outcomes.
     fn function_name(&self, outcomes: &Outcomes) -> String {
-        let first = outcomes.values().flatten().next();
-        first.map_or_else(String::new, |first| self.change(*first).function.clone())
+        let Some(number) = outcomes.values().flatten().next() else { return String::new() };
+        self.change(*number).function.clone()
     }
 }

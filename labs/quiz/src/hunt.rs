@@ -5,7 +5,7 @@
 //! debugger shows the failure within a limited number of steps, and the compiler emits no new
 //! warnings.
 
-use crate::changed::MutatedProgram;
+use crate::changed::{MutatedProgram, UNCHANGED, with_change};
 use crate::cli::HuntArguments;
 use crate::maker::QuestionGenerator;
 use crate::question::{describe_change, format_diff};
@@ -70,20 +70,20 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
 
     let seed = arguments.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
     let program = MutatedProgram::open(&workspace, part, arguments.changes)?;
-    let mut maker = QuestionGenerator::new(program, part, seed)?;
+    let mut generator = QuestionGenerator::new(program, part, seed)?;
     if let Some(count) = arguments.measure {
-        return measure(&mut maker, count);
+        return measure(&mut generator, count);
     }
 
-    let planted_bug = maker.find_bug(&workspace)?;
+    let planted_bug = generator.find_bug(&workspace)?;
     let solution_text = format!(
         "{}\nFailing tests: {}.\n",
-        format_diff(&planted_bug.change, &maker.code().sources),
+        format_diff(&planted_bug.change, &generator.program().sources),
         planted_bug.failing_tests.join(", ")
     );
     std::fs::write(&solution_file, solution_text)
         .with_context(|| format!("cannot write {}", solution_file.display()))?;
-    plant(&workspace, &planted_bug.change, maker.code(), &folder)?;
+    plant(&workspace, &planted_bug.change, generator.program(), &folder)?;
     print_instructions(&planted_bug, &folder, part, seed);
     Ok(ExitCode::SUCCESS)
 }
@@ -123,7 +123,7 @@ fn measure(generator: &mut QuestionGenerator, count: usize) -> Result<ExitCode, 
         }
         let Some(bug) = generator.evaluate(number)? else { continue };
         let line = json!({
-            "change": describe_change(&bug.change, &generator.code().sources),
+            "change": describe_change(&bug.change, &generator.program().sources),
             "noticed_by": bug.failing_tests,
             "tests": bug.test_count,
             "breaks": bug.broken_checks,
@@ -170,7 +170,7 @@ impl QuestionGenerator {
     /// Returns the changes in the functions that students write for this part, in random order.
     fn candidates(&mut self) -> Result<Vec<usize>, CliError> {
         // A test failure that occurs even without the change would be blamed on the planted bug.
-        let baseline = self.run_all_tests(0, |_| false)?;
+        let baseline = self.run_all_tests(UNCHANGED, |_| false)?;
         if let Some(failed_run) = baseline.iter().find(|line| line.verdict != RunVerdict::Pass) {
             return Err(CliError::usage(format!(
                 "your code fails {} with seed {}; a bug can be planted only in code that passes \
@@ -191,12 +191,13 @@ impl QuestionGenerator {
 
     /// Evaluates this change as a bug. Returns `None` if it is too easy or too hard to find.
     fn evaluate(&self, number: usize) -> Result<Option<PlantedBug>, CliError> {
-        let tests = self.count_tests();
-        let lines = self.run_all_tests(number, |lines| !is_suitable(&failed_runs(lines), tests))?;
+        let test_count = self.count_tests();
+        let lines =
+            self.run_all_tests(number, |lines| !is_suitable(&failed_runs(lines), test_count))?;
         let mut failed = failed_runs(&lines);
         // A run that does not finish cannot be shown in the debugger.
         if failed.is_empty()
-            || !is_suitable(&failed, tests)
+            || !is_suitable(&failed, test_count)
             || self.unfinished_test(&lines).is_some()
         {
             return Ok(None);
@@ -213,7 +214,7 @@ impl QuestionGenerator {
         Ok(Some(PlantedBug {
             change: self.change(number).clone(),
             failing_tests,
-            test_count: tests,
+            test_count,
             broken_checks,
             step_count: steps,
         }))
@@ -225,7 +226,7 @@ impl QuestionGenerator {
             return None;
         }
         let suite = self.program.suites.first()?;
-        let program = self.program.program(&suite.binary, number);
+        let program = with_change(&suite.binary, number);
         let (script, _) =
             convert_run(&program, &line.scenario, line.seed, &self.program.root).ok()?;
         Some(script.steps.len())

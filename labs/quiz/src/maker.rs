@@ -1,7 +1,7 @@
 //! Runs the student's code and its changes, and creates the questions.
 
-use crate::changed::MutatedProgram;
-use crate::played::{Failures, Moment, ReplayedRun, Run, consequence, without_details};
+use crate::changed::{MutatedProgram, UNCHANGED, with_change};
+use crate::played::{Failures, ForkId, ReplayedRun, Run, ScriptFile, consequence, without_details};
 use crate::question::{Question, change_location};
 use crate::run::{RUN_TIMEOUT, Trace, with_temp_dir};
 use anyhow::Context;
@@ -34,7 +34,7 @@ const MAX_SCRIPT_STEPS: usize = 1_500;
 /// The environment variable that sets a run's time limit, in seconds of virtual time.
 const TIME_LIMIT_VAR: &str = "RAFTLAB_LONGEST";
 /// A change counts as correct if it passes all tests with this many seeds.
-const SEEDS: u64 = 3;
+const ACCEPTANCE_SEEDS: u64 = 3;
 /// The number of seeds with which the answer to a question must be the same.
 const CHECKED_SEEDS: u64 = 8;
 /// The number of changes per run that are checked with those seeds before another run is tried.
@@ -48,8 +48,8 @@ pub struct QuestionGenerator {
     temp_dir: TempDir,
     /// The functions that have already been asked about. Other functions are preferred.
     pub(crate) used_functions: Vec<String>,
-    /// The points in runs that have already been asked about.
-    pub(crate) used_moments: BTreeSet<Moment>,
+    /// The forks that have already been asked about.
+    pub(crate) used_forks: BTreeSet<ForkId>,
     /// For each change tried so far, whether it passes all of the part's tests.
     accepted: BTreeMap<usize, bool>,
     /// The sets of choices that have already been offered, with their numbers removed.
@@ -72,7 +72,7 @@ struct CachedRun {
 }
 
 impl QuestionGenerator {
-    /// Creates a question maker. The same `seed` gives the same questions.
+    /// Creates a generator. The same `seed` gives the same questions.
     ///
     /// # Errors
     /// Returns an error if no temporary directory can be created.
@@ -90,7 +90,7 @@ impl QuestionGenerator {
             rng: Rng::with_seed(seed),
             temp_dir,
             used_functions: Vec::new(),
-            used_moments: BTreeSet::new(),
+            used_forks: BTreeSet::new(),
             accepted: BTreeMap::new(),
             used_topics: BTreeSet::new(),
             with_scripts: false,
@@ -122,8 +122,8 @@ impl QuestionGenerator {
         Ok(None)
     }
 
-    /// Returns the code that the questions are about.
-    pub fn code(&self) -> &MutatedProgram {
+    /// Returns the program that the questions are about.
+    pub fn program(&self) -> &MutatedProgram {
         &self.program
     }
 
@@ -163,8 +163,8 @@ impl QuestionGenerator {
         // Move the runs out for the duration of the loop, because `ask` borrows `self` mutably.
         let mut runs = std::mem::take(&mut self.replayed_runs);
         let mut question = None;
-        for (number, run) in runs.iter_mut().enumerate() {
-            question = ask(self, &run.replayed, number)?;
+        for (runs_examined, run) in runs.iter_mut().enumerate() {
+            question = ask(self, &run.replayed, runs_examined)?;
             if question.is_some() {
                 run.remaining_questions -= 1;
                 break;
@@ -188,12 +188,12 @@ impl QuestionGenerator {
         });
 
         let mut has_passed_a_test = !self.replayed_runs.is_empty();
-        for number in self.replayed_runs.len()..MAX_RUNS {
+        for runs_examined in self.replayed_runs.len()..MAX_RUNS {
             // Run a random test with the unchanged code. It must pass, and be short.
             tests.retain(|(_, test)| !self.long_tests.contains(&test.name));
             let Some((binary, test)) = self.rng.choice(&tests).cloned() else { break };
             let seed = if test.seeded { self.rng.u64(0..1_000) } else { 0 };
-            let trace = self.trace(&binary, 0, &test.name, seed)?;
+            let trace = Trace::from_test(&with_change(&binary, UNCHANGED), &test.name, seed)?;
             let Some(trace) = trace.filter(Trace::passed) else { continue };
             has_passed_a_test = true;
             if trace.line.events > MAX_EVENTS {
@@ -204,7 +204,7 @@ impl QuestionGenerator {
             // Replay it with the changes, and cache the result for later questions.
             let replayed =
                 self.replay_with_changes(Run { binary, test, seed, script: None, trace })?;
-            let question = ask(self, &replayed, number)?;
+            let question = ask(self, &replayed, runs_examined)?;
             let mut remaining_questions = self.questions_per_run;
             if question.is_some() {
                 remaining_questions -= 1;
@@ -236,21 +236,10 @@ impl QuestionGenerator {
         tests
     }
 
-    /// Runs a test with this change. Number 0 is the unchanged code.
-    pub(crate) fn trace(
-        &self,
-        binary: &Binary,
-        number: usize,
-        test: &str,
-        seed: u64,
-    ) -> Result<Option<Trace>, CliError> {
-        Trace::from_test(&self.program.program(binary, number), test, seed)
-    }
-
     /// Converts the run to a script, which the debugger can show step by step. Returns the run
     /// itself if it cannot be converted.
     pub(crate) fn as_script(&self, run: &Run) -> Result<Run, CliError> {
-        let program = self.program.program(&run.binary, 0);
+        let program = with_change(&run.binary, UNCHANGED);
         let mut scripted_run = Run { script: None, ..run.clone() };
         if self.program.has_scripts()
             && let Ok((script, _)) =
@@ -263,7 +252,7 @@ impl QuestionGenerator {
                 .with_context(|| format!("cannot write {}", file.display()))?;
             let trace = Trace::from_script(&program, &file)?;
             if trace.passed() {
-                scripted_run.script = Some((script, file));
+                scripted_run.script = Some(ScriptFile { script, path: file });
                 scripted_run.trace = trace;
             }
         }
@@ -273,7 +262,7 @@ impl QuestionGenerator {
     /// Returns a random selection of the changes that can affect this run.
     pub(crate) fn reachable_changes(&mut self, run: &Run) -> Result<Vec<usize>, CliError> {
         let covered = covered_blocks(&run.binary, &run.test.name, Seeds::Only(run.seed))?;
-        let is_reached = |number: &usize| covered.contains(&self.program.changes[number - 1].block);
+        let is_reached = |number: &usize| covered.contains(&self.change(*number).block);
         let mut numbers: Vec<usize> = (1..=self.program.changes.len()).filter(is_reached).collect();
         self.rng.shuffle(&mut numbers);
         // Put deletions first, because a question about lines needs four of them.
@@ -314,11 +303,11 @@ impl QuestionGenerator {
 
     /// Replays the run with one change. Returns `None` if it gives no result.
     fn replay(&self, run: &Run, number: usize) -> Result<Option<Trace>, CliError> {
-        let program = self.program.program(&run.binary, number);
+        let program = with_change(&run.binary, number);
         let program = program.with_variable(TIME_LIMIT_VAR, &run.trace.time_limit());
         match &run.script {
             None => Trace::from_test(&program, &run.test.name, run.seed),
-            Some((_, script)) => Ok(Trace::from_script(&program, script).ok()),
+            Some(file) => Ok(Trace::from_script(&program, &file.path).ok()),
         }
     }
 
@@ -337,8 +326,8 @@ impl QuestionGenerator {
             if names.is_empty() {
                 continue;
             }
-            let request = request(names, Seeds::UntilFailure(SEEDS));
-            let (_dir, program) = with_temp_dir(&self.program.program(&suite.binary, number))?;
+            let request = request(names, Seeds::UntilFailure(ACCEPTANCE_SEEDS));
+            let (_dir, program) = with_temp_dir(&with_change(&suite.binary, number))?;
             program.run_while(&request, Some(RUN_TIMEOUT), |line| {
                 let Some(line) = line else { return false };
                 lines.push(line);
@@ -358,7 +347,7 @@ impl QuestionGenerator {
         let seeds = if run.test.seeded { CHECKED_SEEDS } else { 1 };
         let names = vec![run.test.name.clone()];
         let request = request(names, Seeds::UpTo(seeds));
-        let (_dir, program) = with_temp_dir(&self.program.program(&run.binary, number))?;
+        let (_dir, program) = with_temp_dir(&with_change(&run.binary, number))?;
         let mut reports = Vec::new();
         program.run_within(&request, Some(RUN_TIMEOUT), |line| {
             reports.push(consequence(&line, Failures::All).map(|report| without_details(&report)));
@@ -404,8 +393,8 @@ impl QuestionGenerator {
 
     /// Returns one of the part's tests that has no result in `lines`, if any.
     pub(crate) fn unfinished_test(&self, lines: &[RunLine]) -> Option<String> {
-        let names = self.tests().into_iter().map(|(_, test)| test.name);
-        names.into_iter().find(|name| !lines.iter().any(|line| line.scenario == *name))
+        let mut names = self.tests().into_iter().map(|(_, test)| test.name);
+        names.find(|name| !lines.iter().any(|line| line.scenario == *name))
     }
 
     /// Whether the code passes all of the part's quick tests with this change applied.
@@ -414,9 +403,9 @@ impl QuestionGenerator {
             return Ok(*is_accepted);
         }
         let names = self.tests().into_iter().map(|(_, test)| test.name).collect();
-        let request = request(names, Seeds::RangeUntilFailure(0, SEEDS));
+        let request = request(names, Seeds::RangeUntilFailure(0, ACCEPTANCE_SEEDS));
         let mut passed = true;
-        let (_dir, program) = with_temp_dir(&self.program.program(binary, number))?;
+        let (_dir, program) = with_temp_dir(&with_change(binary, number))?;
         program.run_while(&request, Some(RUN_TIMEOUT), |line| {
             passed = line.is_some_and(|line| line.verdict == RunVerdict::Pass);
             passed

@@ -15,16 +15,29 @@ pub(crate) struct Run {
     pub(crate) binary: Binary,
     pub(crate) test: Listed,
     pub(crate) seed: u64,
-    /// The same run as a script, and the path to that script, if the run can be converted.
-    pub(crate) script: Option<(Script, PathBuf)>,
+    /// The same run as a script, if the run can be converted.
+    pub(crate) script: Option<ScriptFile>,
     pub(crate) trace: Trace,
 }
 
-/// The possible outcomes at one point, each with the changes that lead to it.
+/// A script, and the file to which it has been written.
+#[derive(Clone)]
+pub(crate) struct ScriptFile {
+    pub(crate) script: Script,
+    pub(crate) path: PathBuf,
+}
+
+/// The possible outcomes at a fork, each with the numbers of the changes that lead to it.
 pub(crate) type Outcomes = BTreeMap<Outcome, Vec<usize>>;
-/// Identifies a point in a run: the test, the seed, and the position of the first record that
-/// differs.
-pub(crate) type Moment = (String, u64, usize);
+
+/// Identifies a fork among those of all runs.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ForkId {
+    test: String,
+    seed: u64,
+    /// The index of the first record that differs.
+    position: usize,
+}
 
 /// A run that was also replayed with each of its changes.
 pub(crate) struct ReplayedRun {
@@ -43,11 +56,9 @@ pub(crate) struct ChangeEffect {
     /// The step in which a server behaves differently, and what it does there, if the difference
     /// belongs to one step.
     pub(crate) fork: Option<(Fork, Outcome)>,
-    /// A one-sentence description of the first rule violation. `None` if the run fails for another
-    /// reason.
-    pub(crate) rule: Option<String>,
-    /// A one-sentence description of the first failure, including failed test-specific
-    /// expectations.
+    /// The result of [`consequence`] for [`Failures::RulesOnly`].
+    pub(crate) rule_consequence: Option<String>,
+    /// The result of [`consequence`] for [`Failures::All`].
     pub(crate) consequence: Option<String>,
 }
 
@@ -66,7 +77,7 @@ impl ReplayedRun {
         let mut reports = BTreeMap::new();
         for (number, effect) in &self.effects {
             let report = match failures {
-                Failures::RulesOnly => &effect.rule,
+                Failures::RulesOnly => &effect.rule_consequence,
                 Failures::All => &effect.consequence,
             };
             if let Some(report) = report {
@@ -84,9 +95,8 @@ impl ReplayedRun {
             .is_some_and(is_pass)
     }
 
-    /// Returns the test, its seed and the position in the trace.
-    pub(crate) fn moment(&self, fork: Fork) -> Moment {
-        (self.run.test.name.clone(), self.run.seed, fork.position)
+    pub(crate) fn fork_id(&self, fork: Fork) -> ForkId {
+        ForkId { test: self.run.test.name.clone(), seed: self.run.seed, position: fork.position }
     }
 }
 

@@ -104,9 +104,9 @@ fn is_identifiable_deletion(change: &GeneratedMutant, sources: &Sources) -> bool
         && !first_line.starts_with("else")
 }
 
-/// Selects wrong lines for a question with this many choices: the first `candidates` that leave the
-/// `correct` line at `position` in the source. Without this, the correct choice would too often be
-/// the last one.
+/// Selects the wrong choices for a question about lines, so that the `correct` change is choice
+/// `position` in source order. Otherwise it would too often be the last one. Earlier `candidates`
+/// are preferred. Returns `None` if too few of them are before or after the correct line.
 pub fn lines_around<'a>(
     correct: usize,
     position: usize,
@@ -117,7 +117,11 @@ pub fn lines_around<'a>(
     let location_of = |number: &usize| (&change_of(number).path, change_of(number).mutant.line);
     let (before, after): (Vec<usize>, Vec<usize>) =
         candidates.iter().partition(|candidate| location_of(candidate) < location_of(&correct));
-    Some([before.get(..position)?, after.get(..choice_count - 1 - position)?].concat())
+    let needed_after = choice_count - 1 - position;
+    if before.len() < position || after.len() < needed_after {
+        return None;
+    }
+    Some([&before[..position], &after[..needed_after]].concat())
 }
 
 /// Returns choices that name the lines of these deletions, and the index of the correct one.
@@ -131,17 +135,22 @@ pub fn line_choices<'a>(
     distractor_effect: &str,
 ) -> (Vec<Choice>, usize) {
     let explanation = format!("is wrong: deleting that statement {distractor_effect}.");
-    let mut choices: Vec<_> = distractors
-        .map(|change| (change, explanation.clone()))
-        .chain([(correct, String::new())])
-        .collect();
+    let mut deletions: Vec<&GeneratedMutant> = distractors.chain([correct]).collect();
     // Sort the choices by line, so that their order does not reveal the correct one.
-    choices.sort_by_key(|(change, _)| (&change.path, change.mutant.line));
-    let index =
-        choices.iter().position(|(_, explanation)| explanation.is_empty()).unwrap_or_default();
-    let choices =
-        choices.into_iter().map(|(change, why)| Choice { text: change_location(change), why });
-    (choices.collect(), index)
+    deletions.sort_by_key(|change| (&change.path, change.mutant.line));
+
+    let mut choices = Vec::new();
+    let mut correct_index = 0;
+    for (index, change) in deletions.into_iter().enumerate() {
+        let text = change_location(change);
+        if std::ptr::eq(change, correct) {
+            correct_index = index;
+            choices.push(Choice { text, why: String::new() });
+        } else {
+            choices.push(Choice { text, why: explanation.clone() });
+        }
+    }
+    (choices, correct_index)
 }
 
 /// Describes a change to the code, as a phrase that can follow a colon.

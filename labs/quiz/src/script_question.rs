@@ -1,7 +1,7 @@
 //! `cargo labs quiz --script`: the student writes a script that makes their code and a changed copy
 //! of it behave differently. Unlike a multiple-choice answer, this cannot be guessed.
 
-use crate::changed::MutatedProgram;
+use crate::changed::{MutatedProgram, UNCHANGED, with_change};
 use crate::cli::Arguments;
 use crate::fork::{Fork, describe_state};
 use crate::maker::QuestionGenerator;
@@ -24,7 +24,9 @@ use tracecheck::schema::Record;
 /// The change that the student was last asked about, and the code it belongs to.
 #[derive(Debug, Serialize, Deserialize)]
 struct ScriptQuestion {
-    code: String,
+    /// The fingerprint of the program.
+    #[serde(rename = "code")]
+    fingerprint: String,
     /// The number of the change, counting from 1.
     number: usize,
     /// A run in which the change has an effect.
@@ -48,10 +50,10 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
 
     let question_file =
         sharing::copy_directory(&workspace.root, "mutants")?.join(format!("script-{part}.json"));
-    let mut maker = QuestionGenerator::new(program, part, arguments.seed())?;
-    maker.with_scripts = true;
+    let mut generator = QuestionGenerator::new(program, part, arguments.seed())?;
+    generator.with_scripts = true;
     if script.is_none() && !arguments.reveal {
-        return ask(&mut maker, part, &question_file);
+        return ask(&mut generator, part, &question_file);
     }
 
     // Load the question that was asked last. It must be about the current code.
@@ -60,14 +62,14 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
         .ok()
         .and_then(|text| serde_json::from_slice(&text).ok())
         .ok_or_else(|| CliError::usage(format!("there is no current script question; {advice}")))?;
-    if question.code != maker.code().fingerprint {
+    if question.fingerprint != generator.program().fingerprint {
         return Err(CliError::usage(format!(
             "your code has changed since the script question was asked; {advice}"
         )));
     }
     match script {
-        None => reveal(&maker, &question),
-        Some(script) => judge(&maker, question.number, script),
+        None => reveal(&generator, &question),
+        Some(script) => judge(&generator, question.number, script),
     }
 }
 
@@ -84,9 +86,9 @@ fn ask(
             "no small change to this code has a visible effect in a script for {part}"
         )));
     };
-    let code = generator.code();
+    let program = generator.program();
     let question =
-        ScriptQuestion { code: code.fingerprint.clone(), number, example: moment.script };
+        ScriptQuestion { fingerprint: program.fingerprint.clone(), number, example: moment.script };
     std::fs::write(question_file, serde_json::to_vec(&question).unwrap_or_default())
         .with_context(|| format!("cannot write {}", question_file.display()))?;
     println!(
@@ -94,7 +96,7 @@ fn ask(
          server behave differently. You can start like this:\n\n  {}\n  timeout s1\n\nThe script \
          language is described in raft/tests/labs/script/mod.rs. To check your script: cargo labs \
          quiz {part} --script FILE",
-        format_diff(generator.change(number), &code.sources),
+        format_diff(generator.change(number), &program.sources),
         question.example.head.replace('\n', "\n  ")
     );
     Ok(ExitCode::SUCCESS)
@@ -107,13 +109,14 @@ fn reveal(generator: &QuestionGenerator, question: &ScriptQuestion) -> Result<Ex
     let format_script = |steps: &[String]| {
         Script { head: question.example.head.clone(), steps: steps.to_vec() }.text()
     };
-    let binary = &generator.code().suites[0].binary;
-    let find_divergence = |steps: &[String]| {
+    let binary = &generator.program().suites[0].binary;
+    let find_fork = |steps: &[String]| {
         std::fs::write(&file, format_script(steps)).ok()?;
-        let original = generator.play_script(binary, 0, &file).ok().filter(Trace::passed)?;
-        Fork::between(&original, &generator.play_script(binary, question.number, &file).ok()?)
+        let original = play_script(binary, UNCHANGED, &file).ok().filter(Trace::passed)?;
+        let changed = play_script(binary, question.number, &file).ok()?;
+        Fork::between(&original, &changed)
     };
-    let minimal_steps = ddmin(&question.example.steps, |steps| find_divergence(steps).is_some());
+    let minimal_steps = ddmin(&question.example.steps, |steps| find_fork(steps).is_some());
     print!("{}", format_script(&minimal_steps));
     Ok(ExitCode::SUCCESS)
 }
@@ -130,9 +133,9 @@ fn judge(
             CliError::usage(format!("cannot open the script {}: {error}", script.display()))
         })?;
 
-    let binary = &generator.code().suites[0].binary;
-    let original = generator.play_script(binary, 0, &script)?;
-    let other = generator.play_script(binary, number, &script)?;
+    let binary = &generator.program().suites[0].binary;
+    let original = play_script(binary, UNCHANGED, &script)?;
+    let other = play_script(binary, number, &script)?;
     if let Some(description) = describe_divergence(&original, &other) {
         println!("Correct: the two versions behave differently.\n\n{description}");
         return Ok(ExitCode::SUCCESS);
@@ -191,7 +194,7 @@ impl QuestionGenerator {
     /// Selects a change that affects this run, and returns it with the run up to that point as a
     /// script.
     fn visible_change_in(&mut self, replayed: &ReplayedRun) -> Option<(usize, Moment)> {
-        let (script, _) = replayed.run.script.as_ref()?;
+        let script = &replayed.run.script.as_ref()?.script;
         let mut divergences = Vec::new();
         for (fork, outcomes) in self.unused_forks(replayed) {
             let changes =
@@ -201,14 +204,9 @@ impl QuestionGenerator {
         let (number, t_ns) = self.rng.choice(&divergences).copied()?;
         Some((number, Moment::at(script, t_ns)))
     }
+}
 
-    /// Plays a script with this change. Number 0 is the unchanged code.
-    fn play_script(
-        &self,
-        binary: &Binary,
-        number: usize,
-        script: &Path,
-    ) -> Result<Trace, CliError> {
-        Trace::from_script(&self.program.program(binary, number), script)
-    }
+/// Plays a script with the change that has this number.
+fn play_script(binary: &Binary, number: usize, script: &Path) -> Result<Trace, CliError> {
+    Trace::from_script(&with_change(binary, number), script)
 }

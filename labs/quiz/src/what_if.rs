@@ -21,9 +21,10 @@ impl QuestionGenerator {
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn what_if(&mut self) -> Result<Option<Question>, CliError> {
-        self.find_in_runs(|maker, replayed, number| {
-            let failures = if number < RULE_RUNS { Failures::RulesOnly } else { Failures::All };
-            maker.consequence_question(replayed, failures)
+        self.find_in_runs(|generator, replayed, runs_examined| {
+            let failures =
+                if runs_examined < RULE_RUNS { Failures::RulesOnly } else { Failures::All };
+            generator.consequence_question(replayed, failures)
         })
     }
 
@@ -38,7 +39,7 @@ impl QuestionGenerator {
 
         // Find one change for each distinct report. Reports that differ only in their numbers
         // would be the same choice.
-        let examples: BTreeMap<String, usize> = consequences
+        let mut examples: BTreeMap<String, usize> = consequences
             .iter()
             .map(|(number, report)| (without_details(report), *number))
             .collect();
@@ -57,31 +58,28 @@ impl QuestionGenerator {
                 break;
             }
         }
-        let Some(number) = selected else { return Ok(None) };
+        let Some(correct) = selected else { return Ok(None) };
 
         // Take the wrong answers from the other reports, and insert the correct one among them.
-        let mut options: Vec<usize> = examples
-            .iter()
-            .filter(|(report, _)| **report != target)
-            .map(|(_, option)| *option)
-            .collect();
-        self.rng.shuffle(&mut options);
-        options.truncate(MAX_CHOICES - 1);
-        let correct_index = self.rng.usize(..=options.len());
-        options.insert(correct_index, number);
+        examples.remove(&target);
+        let mut choice_changes: Vec<usize> = examples.into_values().collect();
+        self.rng.shuffle(&mut choice_changes);
+        choice_changes.truncate(MAX_CHOICES - 1);
+        let correct_index = self.rng.usize(..=choice_changes.len());
+        choice_changes.insert(correct_index, correct);
         let mut choices = Vec::new();
-        for option in options {
+        for number in choice_changes {
             let mut why = String::new();
-            if option != number {
-                let other = describe_change(self.change(option), &self.program.sources);
+            if number != correct {
+                let other = describe_change(self.change(number), &self.program.sources);
                 why = format!("is the result of a different change: {other}.");
             }
-            choices.push(Choice { text: consequences[&option].to_owned(), why });
+            choices.push(Choice { text: consequences[&number].to_owned(), why });
         }
 
-        let change = self.change(number).clone();
+        let change = self.change(correct).clone();
         self.used_functions.push(change.function.clone());
-        self.used_changes.insert(number);
+        self.used_changes.insert(correct);
         Ok(Some(Question {
             test: run.test.name.clone(),
             seed: run.seed,

@@ -47,8 +47,11 @@ impl QuestionGenerator {
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn what_next(&mut self, is_about_own_code: bool) -> Result<Option<Question>, CliError> {
-        self.find_in_runs(|maker, replayed, number| {
-            maker.next_step_question(replayed, is_about_own_code && number < MAX_OWN_CODE_RUNS)
+        self.find_in_runs(|generator, replayed, runs_examined| {
+            generator.next_step_question(
+                replayed,
+                is_about_own_code && runs_examined < MAX_OWN_CODE_RUNS,
+            )
         })
     }
 
@@ -173,7 +176,7 @@ impl QuestionGenerator {
             is_about_own_code: answers.iter().any(|answer| answer.accepted_change.is_some()),
             lines: self.changed_lines(&answers),
             source: run.test.source.clone(),
-            moment: run.script.as_ref().map(|(script, _)| Moment::at(script, fork.step.t_ns)),
+            moment: run.script.as_ref().map(|file| Moment::at(&file.script, fork.step.t_ns)),
         };
         Some((question, numbers))
     }

@@ -16,7 +16,7 @@ impl QuestionGenerator {
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn which_line(&mut self) -> Result<Option<Question>, CliError> {
         let position = self.rng.usize(..CHOICES);
-        self.find_in_runs(|maker, replayed, _| maker.line_question(replayed, position))
+        self.find_in_runs(|generator, replayed, _| generator.line_question(replayed, position))
     }
 
     /// Whether the test gives this report, or none, with any of these changes and any seed.
@@ -38,10 +38,10 @@ impl QuestionGenerator {
     ) -> Result<Option<Question>, CliError> {
         let run = &replayed.run;
 
-        // Consider only the changes that delete a statement.
+        // Consider only the changes that delete a statement. Their numbers count from 1.
         let mut reports = replayed.consequences(Failures::All);
-        let deletions = deletions(&self.program.changes, &self.program.sources);
-        reports.retain(|number, _| deletions.contains(&(number - 1)));
+        let deletion_indexes = deletions(&self.program.changes, &self.program.sources);
+        reports.retain(|number, _| deletion_indexes.contains(&(number - 1)));
         let failing_changes =
             reports.iter().filter(|(_, report)| !is_pass(report)).map(|(number, _)| *number);
 

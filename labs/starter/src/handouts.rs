@@ -65,7 +65,8 @@ pub(crate) fn adapt(
     Ok(())
 }
 
-/// Removes the markers, and the passages between them that do not apply.
+/// Removes the markers, and the passages between them that do not apply. `omitted` names the parts
+/// that students will never get, and `python` unless the starter has that style.
 fn select_passages(
     text: &str,
     course: Option<&Course>,
@@ -77,8 +78,9 @@ fn select_passages(
         let (condition, rest) = rest.split_once(" -->").context("a comment has no end")?;
         let (mut passage, mut after) =
             rest.split_once("<!-- end -->").context("a passage has no `<!-- end -->`")?;
-        // The condition is the rest of `with NAME` or `without NAME`.
-        let Some((negation, name)) = condition.split_once(' ') else {
+        // The condition is the rest of `with NAME` or `without NAME`, so the suffix is empty or
+        // `out`.
+        let Some((suffix, name)) = condition.split_once(' ') else {
             bail!("`<!-- with{condition} -->` names no part")
         };
 
@@ -94,7 +96,7 @@ fn select_passages(
             "store" => course.is_none_or(|course| course.has_store),
             part => !omitted.contains(&part),
         };
-        let applies = if negation.is_empty() { is_present } else { !is_present };
+        let applies = if suffix.is_empty() { is_present } else { !is_present };
         text = [before, if applies { passage } else { "" }, after].concat();
     }
     Ok(text)
@@ -223,8 +225,10 @@ fn late_rules(rubric: &Rubric) -> Vec<String> {
         sentences.push(format!("Each deadline has a grace period of {minutes} minutes."));
     }
     if let Some(days) = rubric.late_days {
-        let limit = rubric.late_days_per_deadline;
-        let limit = limit.map_or_else(String::new, |days| format!(", at most {days} per deadline"));
+        let limit = match rubric.late_days_per_deadline {
+            Some(max_days) => format!(", at most {max_days} per deadline"),
+            None => String::new(),
+        };
         sentences.push(format!("Free late days for the term: {days}{limit}."));
     }
 

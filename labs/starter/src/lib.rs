@@ -171,9 +171,11 @@ impl Handout<'_> {
         if solved.iter().any(|part| part.lab == python::LAST_PART) {
             return Ok(());
         }
-        let last = list.position(python::LAST_PART).unwrap_or(usize::MAX);
+        // A course without the last Python part has no part that builds on it.
+        let Ok(last_in_python) = list.position(python::LAST_PART) else { return Ok(()) };
         let needs_rust = |part: &Part| {
-            part.project().is_none() && list.position(&part.lab).is_ok_and(|other| other > last)
+            part.project().is_none()
+                && list.position(&part.lab).is_ok_and(|position| position > last_in_python)
         };
 
         if let Some(part) = self.through.and_then(|lab| list.part(lab))
@@ -264,11 +266,11 @@ fn insert_stubs(
     solved: &[String],
     handout: &Handout<'_>,
 ) -> anyhow::Result<()> {
-    let regions =
+    let regions_by_path =
         regions_by_file(kit, list).map_err(|problems| anyhow!(problems.join("\n       ")))?;
     // The root file of each crate that contains student code, and whether the crate has stubs.
     let mut crates: BTreeMap<String, bool> = BTreeMap::new();
-    for (path, regions) in &regions {
+    for (path, regions) in &regions_by_path {
         let text = String::from_utf8_lossy(&kit[path]);
         let unsolved_regions: Vec<&Region> =
             regions.iter().filter(|region| !solved.contains(&region.lab)).collect();
@@ -303,9 +305,9 @@ fn insert_stubs(
 /// # Errors
 /// Returns an error if the workspace or the list of students' files cannot be read.
 pub fn invalid_markers(root: &Path) -> anyhow::Result<Vec<String>> {
-    let course = labs::kit_files::read(root)?;
+    let kit = labs::kit_files::read(root)?;
     let list = StudentFiles::load(root)?;
-    Ok(regions_by_file(&course, &list).err().unwrap_or_default())
+    Ok(regions_by_file(&kit, &list).err().unwrap_or_default())
 }
 
 /// Returns the regions of every source file that has any.
@@ -313,12 +315,12 @@ pub fn invalid_markers(root: &Path) -> anyhow::Result<Vec<String>> {
 /// # Errors
 /// On error, returns a message for every problem with the markers and the list of students' files.
 pub fn regions_by_file(
-    course: &Files,
+    kit: &Files,
     list: &StudentFiles,
 ) -> Result<BTreeMap<String, Vec<Region>>, Vec<String>> {
     let mut regions_by_path = BTreeMap::new();
     let mut problems = Vec::new();
-    for (path, bytes) in course {
+    for (path, bytes) in kit {
         if !path.contains("/src/") || !path.ends_with(".rs") {
             continue;
         }
@@ -344,7 +346,7 @@ pub fn regions_by_file(
                 .is_some_and(|regions| regions.iter().any(|region| region.lab == *lab));
             let is_reported =
                 problems.iter().any(|message| message.starts_with(&format!("{file}:")));
-            if !course.contains_key(file) {
+            if !kit.contains_key(file) {
                 problems
                     .push(format!("{list_path}: {file} is listed for {lab}, but does not exist"));
             } else if !has_region && !is_reported {
@@ -414,9 +416,9 @@ fn empty_marked_structs(text: &str, lab: &str) -> Option<String> {
 /// Inserts lines below the documentation at the top of a source file, formatted as rustfmt would
 /// format them.
 fn insert_below_docs(text: &str, lines: &str) -> String {
-    let docs: usize =
+    let docs_len: usize =
         text.split_inclusive('\n').take_while(|line| line.starts_with("//!")).map(str::len).sum();
-    let (docs, rest) = text.split_at(docs);
+    let (docs, rest) = text.split_at(docs_len);
     // Attributes are not separated by blank lines.
     let rest = if rest.starts_with("\n#![") { &rest[1..] } else { rest };
     // Deleting the lines leaves one blank line below the documentation, or none if there is no

@@ -11,8 +11,8 @@ const LOCK_FILE: &str = "Cargo.lock";
 const CONFIG: &str = ".cargo/config.toml";
 
 /// Removes references to unneeded files, crates and dependencies from the manifests and aliases in
-/// `files`. `course` contains every file in the course.
-pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
+/// `files`. `kit` contains all files, including those that students do not get.
+pub(crate) fn trim(files: &mut Files, kit: &Files) -> anyhow::Result<()> {
     let packages: Vec<String> = files
         .keys()
         .filter_map(|path| path.strip_suffix(MANIFEST)?.strip_suffix('/'))
@@ -33,18 +33,18 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
     // Trim the workspace's members and shared dependencies.
     let mut manifest = parse_manifest(files, MANIFEST)?;
     let workspace = manifest["workspace"].or_insert(Item::Table(Table::new()));
-    set_default_members(workspace, course)?;
+    set_default_members(workspace, kit)?;
     let removed_members = remove_missing_members(workspace, &packages);
     if let Some(shared) = workspace.get_mut("dependencies").and_then(Item::as_table_mut) {
         shared.retain(|name, _| dependencies.contains(name));
     }
 
     // Remove the profile settings and the aliases of what is gone.
-    let names = removed_packages(&removed_members, files, course)?;
-    remove_profiles(&mut manifest, &names);
-    remove_profiles(&mut manifest, &unused_crates(course, dependencies)?);
+    let removed_names = removed_packages(&removed_members, files, kit)?;
+    remove_profiles(&mut manifest, &removed_names);
+    remove_profiles(&mut manifest, &unused_crates(kit, dependencies)?);
     files.insert(MANIFEST.to_owned(), manifest.to_string().into_bytes());
-    remove_aliases(files, &names)
+    remove_aliases(files, &removed_names)
 }
 
 /// Removes the members that are not among `packages`, and returns their directories.
@@ -67,18 +67,23 @@ fn remove_missing_members(workspace: &mut Item, packages: &[String]) -> BTreeSet
 fn removed_packages(
     removed_members: &BTreeSet<String>,
     files: &Files,
-    course: &Files,
+    kit: &Files,
 ) -> anyhow::Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for directory in removed_members {
-        let manifest = parse_manifest(course, &format!("{directory}/{MANIFEST}"))?;
-        names.extend(manifest["package"]["name"].as_str().map(str::to_owned));
+        let manifest = parse_manifest(kit, &format!("{directory}/{MANIFEST}"))?;
+        if let Some(name) = manifest["package"]["name"].as_str() {
+            names.insert(name.to_owned());
+        }
     }
 
     // Projects are members through a pattern, so the workspace does not name them.
-    for path in course.keys() {
-        if path.ends_with(MANIFEST) && !files.contains_key(path) {
-            names.extend(project_of_file(path).map(str::to_owned));
+    for path in kit.keys() {
+        if path.ends_with(MANIFEST)
+            && !files.contains_key(path)
+            && let Some(project) = project_of_file(path)
+        {
+            names.insert(project.to_owned());
         }
     }
     Ok(names)
@@ -86,17 +91,20 @@ fn removed_packages(
 
 /// Makes commands without `-p` cover only the packages that students write in: the labs and their
 /// own projects. The production store would double the number of crates to build.
-fn set_default_members(workspace: &mut Item, course: &Files) -> anyhow::Result<()> {
+fn set_default_members(workspace: &mut Item, kit: &Files) -> anyhow::Result<()> {
     let Some(table) = workspace.as_table_mut() else { return Ok(()) };
     if !table.contains_key("default-members") {
         return Ok(());
     }
     table.remove("default-members");
 
-    let list = StudentFiles::parse(&String::from_utf8_lossy(&course[student_files::PATH]))?;
-    let files = list.all().filter(|part| part.project().is_none()).flat_map(|part| &part.files);
-    let packages: BTreeSet<&str> =
-        files.filter_map(|file| Some(file.split_once("/src/")?.0)).collect();
+    let list = StudentFiles::parse(&String::from_utf8_lossy(&kit[student_files::PATH]))?;
+    let mut packages = BTreeSet::new();
+    for part in list.all().filter(|part| part.project().is_none()) {
+        for (package, _) in part.files.iter().filter_map(|file| file.split_once("/src/")) {
+            packages.insert(package);
+        }
+    }
     let projects = format!("{}/*", scenario::PROJECTS_DIR);
     let members = packages.into_iter().chain([projects.as_str()]);
     table.insert("default-members", toml_edit::value(Array::from_iter(members)));
@@ -104,14 +112,11 @@ fn set_default_members(workspace: &mut Item, course: &Files) -> anyhow::Result<(
 }
 
 /// Returns the third-party crates in the course's lock file that these dependencies do not need.
-fn unused_crates(
-    course: &Files,
-    dependencies: BTreeSet<String>,
-) -> anyhow::Result<BTreeSet<String>> {
-    if !course.contains_key(LOCK_FILE) {
+fn unused_crates(kit: &Files, dependencies: BTreeSet<String>) -> anyhow::Result<BTreeSet<String>> {
+    if !kit.contains_key(LOCK_FILE) {
         return Ok(BTreeSet::new());
     }
-    let lock = parse_manifest(course, LOCK_FILE)?;
+    let lock = parse_manifest(kit, LOCK_FILE)?;
 
     // Start with all third-party crates, and remove those that can be reached from a dependency.
     let packages = lock.get("package").and_then(Item::as_array_of_tables).into_iter().flatten();
@@ -124,9 +129,10 @@ fn unused_crates(
             let entries =
                 package.get("dependencies").and_then(Item::as_array).into_iter().flatten();
             // An entry is a name, followed by a version if there are several.
-            needed.extend(
-                entries.filter_map(|entry| Some(entry.as_str()?.split(' ').next()?.to_owned())),
-            );
+            for entry in entries.filter_map(|entry| entry.as_str()) {
+                let name = entry.split(' ').next().unwrap_or(entry);
+                needed.push(name.to_owned());
+            }
         }
     }
     Ok(unused.into_iter().map(name_of).collect())

@@ -37,22 +37,22 @@ const HINTS_DIR: &str = "labs/hints/";
 /// Returns an error if something that must be changed does not exist.
 pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
     let guided_list = StudentFiles::parse(&text(files, student_files::PATH)?)?;
-    let open = guided_list.for_open_style();
-    write_list(files, &open)?;
+    let open_list = guided_list.for_open_style();
+    write_list(files, &open_list)?;
 
     // Adapt the handouts while the guided core's files, which name its functions, still exist.
-    let mut core: Vec<&str> =
+    let mut core_files: Vec<&str> =
         guided_list.all().flat_map(|part| &part.files).map(String::as_str).collect();
-    core.retain(|file| file.starts_with(CORE_DIR));
-    let functions = functions(files, &core)?;
-    convert_handouts(files, &guided_list, &core, &functions)?;
+    core_files.retain(|file| file.starts_with(CORE_DIR));
+    let functions = functions(files, &core_files)?;
+    convert_handouts(files, &guided_list, &core_files, &functions)?;
 
     // Replace the guided core, in Rust and in Python, with the students' single file.
-    let server = [format!("{CORE_DIR}{SERVER}.rs"), format!("{CORE_DIR}{SERVER}/")];
+    let server_paths = [format!("{CORE_DIR}{SERVER}.rs"), format!("{CORE_DIR}{SERVER}/")];
     files.retain(|path, _| {
-        !core.contains(&path.as_str())
+        !core_files.contains(&path.as_str())
             && !path.starts_with(student_files::PYTHON_DIR)
-            && !server.iter().any(|server| path.starts_with(server.as_str()))
+            && !server_paths.iter().any(|prefix| path.starts_with(prefix.as_str()))
     });
     edit_file(files, &format!("{CORE_DIR}mod.rs"), |text| {
         if !text.contains(&format!("\nmod {SERVER};\n")) {
@@ -61,7 +61,7 @@ pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
         Some(text.replace(SERVER, OWN_SERVER))
     })?;
     files.insert(OWN_CORE.to_owned(), own_core()?.into_bytes());
-    Ok(open)
+    Ok(open_list)
 }
 
 pub(crate) fn write_list(files: &mut Files, list: &StudentFiles) -> anyhow::Result<()> {
@@ -79,9 +79,9 @@ fn own_core() -> anyhow::Result<String> {
 
 /// Returns the functions in these files that students write in the guided style, except those whose
 /// names are ordinary words.
-fn functions(files: &Files, core: &[&str]) -> anyhow::Result<Vec<String>> {
+fn functions(files: &Files, core_files: &[&str]) -> anyhow::Result<Vec<String>> {
     let mut functions = Vec::new();
-    for path in core {
+    for path in core_files {
         let regions = regions::find(&text(files, path)?)
             .map_err(|error| anyhow!("{path}: {}", error.message))?;
         functions.extend(
@@ -95,7 +95,7 @@ fn functions(files: &Files, core: &[&str]) -> anyhow::Result<Vec<String>> {
 fn convert_handouts(
     files: &mut Files,
     guided_list: &StudentFiles,
-    core: &[&str],
+    core_files: &[&str],
     functions: &[String],
 ) -> anyhow::Result<()> {
     for Part { lab, .. } in guided_list.all().filter(|part| part.is_core()) {
@@ -126,8 +126,11 @@ fn convert_handouts(
             let hints = without_hints_on(functions, &String::from_utf8_lossy(bytes));
             *bytes = hints.with_context(|| path.clone())?.into_bytes();
         } else if path.starts_with(BOOK_DIR) && path.ends_with(".md") {
-            let text = String::from_utf8_lossy(bytes).into_owned();
-            *bytes = core.iter().fold(text, |text, file| text.replace(file, OWN_CORE)).into_bytes();
+            let mut page = String::from_utf8_lossy(bytes).into_owned();
+            for file in core_files {
+                page = page.replace(file, OWN_CORE);
+            }
+            *bytes = page.into_bytes();
         }
     }
     Ok(())
@@ -200,13 +203,13 @@ pub(crate) fn edit_file(
     path: &str,
     edit: impl FnOnce(&str) -> Option<String>,
 ) -> anyhow::Result<()> {
-    let edit = edit(&text(files, path)?).with_context(|| {
+    let edited = edit(&text(files, path)?).with_context(|| {
         format!(
             "cannot adapt {path} to this style, because the text to replace was not found; see \
              labs/starter/src"
         )
     })?;
-    files.insert(path.to_owned(), edit.into_bytes());
+    files.insert(path.to_owned(), edited.into_bytes());
     Ok(())
 }
 

@@ -165,11 +165,11 @@ struct Written {
 
 /// Writes the files, their record and, if requested, the dependencies; then commits everything.
 fn write(
-    course: &Path,
+    course_root: &Path,
     out: &Path,
     files: &Files,
     solved: Vec<String>,
-    with_crates: bool,
+    with_dependencies: bool,
 ) -> anyhow::Result<Written> {
     files::write(files, out)?;
     let starter = Workspace { root: out.to_owned(), target_directory: None };
@@ -177,7 +177,7 @@ fn write(
     // Let cargo prune the lock file, which still lists the dependencies of the course's own tree.
     // Otherwise the students' first build would change it.
     let _ = labs::cargo::metadata(starter.cargo(), &[]);
-    if with_crates {
+    if with_dependencies {
         vendor::add(&starter)?;
     }
 
@@ -188,16 +188,21 @@ fn write(
     let record = KitRecord::from_files(&kit_files, solved).to_text().into_bytes();
     files::write(&Files::from([(kit_record::PATH.to_owned(), record)]), out)?;
     paths.push(kit_record::PATH.to_owned());
-    Ok(Written { file_count: kit_files.len() + 1, repository_status: commit(course, out, &paths) })
+    Ok(Written {
+        file_count: kit_files.len() + 1,
+        repository_status: commit(course_root, out, &paths),
+    })
 }
 
 /// Creates a repository with one commit containing these files. Returns a message that describes
 /// it, or explains why it could not be created.
-fn commit(course: &Path, out: &Path, paths: &[String]) -> String {
+fn commit(course_root: &Path, out: &Path, paths: &[String]) -> String {
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     // Using the date of the course's last commit makes the starter's commit reproducible.
-    let date =
-        Git::at(course).run(&["log", "-1", "--format=%ct"]).ok().and_then(|date| date.parse().ok());
+    let date = Git::at(course_root)
+        .run(&["log", "-1", "--format=%ct"])
+        .ok()
+        .and_then(|date| date.parse().ok());
     let git = Git::at(out).as_kit().with_date(date.unwrap_or(FALLBACK_DATE));
     let enclosing_repository = git.run(&["rev-parse", "--show-toplevel"]).ok();
     let commit_result = git

@@ -138,10 +138,10 @@ pub(crate) fn convert_handouts(files: &mut Files, list: &StudentFiles) -> anyhow
 
     // Correct the line number in the first chapter's sample failure. Its file is renamed below.
     let source = text(files, PYTHON_CORE)?;
-    let line = source.lines().position(|line| line.contains("\"lab2a: on_vote: "));
+    let stub_index = source.lines().position(|line| line.contains("\"lab2a: on_vote: "));
     edit_file(files, "labs/book/src/start.md", |page| {
         let (before, after) = page.split_once("election.rs:")?;
-        let number = line.map_or(1, |line| line + 1);
+        let number = stub_index.map_or(1, |index| index + 1);
         Some(format!("{before}election.rs:{number}{}", after.trim_start_matches(char::is_numeric)))
     })?;
 

@@ -50,12 +50,12 @@ const REPLACEMENTS: [(&str, &str); 3] =
     [("\npub(crate) mod kit;\n", ""), ("\nmod kit;\n", "\n"), ("kit::tests()", "Vec::new()")];
 
 /// Returns the files that students get, unchanged except for [`REPLACEMENTS`].
-pub(crate) fn select(course: &Files, has_store: bool) -> Files {
-    let packages = course.keys().filter_map(|path| path.strip_suffix("Cargo.toml"));
+pub(crate) fn select(kit: &Files, has_store: bool) -> Files {
+    let packages = kit.keys().filter_map(|path| path.strip_suffix("Cargo.toml"));
     let packages: Vec<&str> = packages.filter(|package| !package.is_empty()).collect();
 
     let mut files = Files::new();
-    for (path, bytes) in course {
+    for (path, bytes) in kit {
         if !is_selected(path, &packages, has_store) {
             continue;
         }
@@ -102,8 +102,8 @@ fn is_for_developers(path: &str) -> bool {
 }
 
 /// Turns links to pages that stay in the course's own tree into plain text.
-pub(crate) fn remove_dead_links(starter: &mut Files, course: &Files) {
-    let missing: Vec<&String> = course.keys().filter(|path| !starter.contains_key(*path)).collect();
+pub(crate) fn remove_dead_links(starter: &mut Files, kit: &Files) {
+    let missing: Vec<&String> = kit.keys().filter(|path| !starter.contains_key(*path)).collect();
     for (page, bytes) in starter.iter_mut().filter(|(path, _)| path.ends_with(".md")) {
         let mut text = String::from_utf8_lossy(bytes).into_owned();
 
@@ -128,9 +128,10 @@ fn resolve(page: &str, link: &str) -> String {
     let mut path: Vec<&str> = page.split('/').collect();
     path.pop();
     for name in link.split('#').next().unwrap_or_default().split('/') {
-        match name {
-            ".." => drop(path.pop()),
-            _ => path.push(name),
+        if name == ".." {
+            path.pop();
+        } else {
+            path.push(name);
         }
     }
     path.join("/")

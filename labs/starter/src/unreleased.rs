@@ -14,7 +14,7 @@ use labs::student_files::{self, Part, project_of_file};
 use toml_edit::{ArrayOfTables, DocumentMut, Item, Table};
 
 /// Inserted at the root of a test program that lacks some of its scenarios.
-const REASON: &str =
+const UNUSED_CODE_NOTE: &str =
     "// This starter does not include all tests, so parts of the harness are unused.";
 
 /// Inserted above the first of these parts in the list of students' files.
@@ -22,21 +22,21 @@ const LATER_PARTS_NOTE: &str = "
 # This starter does not include these parts. Their functions are stubs, and their scenarios are missing.
 ";
 
-/// Replaces the script player of lab 6.
+/// The code that replaces the script player of lab 6.
 const NO_SCRIPTS: &str = "
 pub(crate) fn play(_: &str) -> anyhow::Result<scenario::Run> {
     anyhow::bail!(\"cannot play this script: this starter does not include lab 6\")
 }
 ";
 
-/// Removes the tests of these parts, and records in the list of students' files that the parts come
-/// later.
+/// Removes the tests of the `withheld` parts, and records in the list of students' files that the
+/// parts come later.
 pub(crate) fn withhold_tests(
     files: &mut Files,
-    parts: &[Part],
+    withheld: &[Part],
     included: &[Part],
 ) -> anyhow::Result<()> {
-    if parts.is_empty() {
+    if withheld.is_empty() {
         return Ok(());
     }
 
@@ -44,10 +44,10 @@ pub(crate) fn withhold_tests(
     let is_removable = |part: &&Part| {
         part.standalone && included.iter().all(|other| other.project() != part.project())
     };
-    let removed: Vec<&Part> = parts.iter().filter(is_removable).collect();
+    let removed: Vec<&Part> = withheld.iter().filter(is_removable).collect();
     files.retain(|path, _| removed.iter().all(|part| part.project() != project_of_file(path)));
 
-    for Part { lab, .. } in parts {
+    for Part { lab, .. } in withheld {
         // The parts of lab 6 share a module, whose helpers need the first part.
         if lab == "lab6a" {
             empty_test_module(files, "lab6", NO_SCRIPTS);
@@ -60,7 +60,7 @@ pub(crate) fn withhold_tests(
     let list = files
         .get_mut(student_files::PATH)
         .with_context(|| format!("{} does not exist", student_files::PATH))?;
-    *list = with_later_parts(&String::from_utf8_lossy(list), parts, &removed)?.into_bytes();
+    *list = with_later_parts(&String::from_utf8_lossy(list), withheld, &removed)?.into_bytes();
     Ok(())
 }
 
@@ -95,11 +95,12 @@ pub(crate) fn withhold_process_tests(files: &mut Files) {
 
 /// Returns the root of a test program with its warnings about unused code turned off.
 fn allow_unused(text: &str) -> String {
-    if text.contains(REASON) {
+    if text.contains(UNUSED_CODE_NOTE) {
         return text.to_owned();
     }
     let dead_code = if text.contains("#![allow(dead_code") { "" } else { "dead_code, " };
-    let lines = format!("{REASON}\n#![allow({dead_code}unused_imports, unused_macros)]\n");
+    let lines =
+        format!("{UNUSED_CODE_NOTE}\n#![allow({dead_code}unused_imports, unused_macros)]\n");
     insert_below_docs(text, &lines)
 }
 

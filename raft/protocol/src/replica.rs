@@ -2,9 +2,10 @@
 
 use crate::messages::{Request, Response, SessionId};
 use crate::{StateMachine, start_raft};
+use labrpc::schema::Stamp;
 use labrpc::{decode, encode};
 use protocol::{Node, Server};
-use raft::core::{Index, Role};
+use raft::core::{Index, Role, Term};
 use raft::{Delivery, Raft};
 use serde::{Deserialize, Serialize};
 use std::any::type_name;
@@ -16,15 +17,43 @@ use tarpc::context::Context;
 use tarpc::server::Serve;
 use tokio::sync::Notify;
 
+/// The first byte of every [`LogEntry`]. It keeps a command from looking like one of Raft's own
+/// entries.
+const COMMAND_TAG: u8 = 0;
+
 /// A server's copy of the state machine. It keeps running if this handle is dropped.
-pub struct Replica<M: StateMachine>(Rc<Shared<M>>);
+pub struct Replica<M: StateMachine> {
+    shared: Rc<Shared<M>>,
+}
 
 struct Shared<M: StateMachine> {
     /// Empty while Raft starts, which is when it delivers the stored snapshot.
     raft: OnceCell<Raft>,
     state: RefCell<State<M>>,
+    /// The index of the last entry in the latest snapshot; initially 0.
     snapshot_index: Cell<Index>,
+    /// Wakes the waiting requests after each delivery.
     applied: Notify,
+}
+
+/// What a replica proposes to Raft, and therefore stores on disk. `R` is a [`Request`], or a
+/// reference to one.
+#[derive(Serialize, Deserialize)]
+struct LogEntry<R> {
+    /// Always [`COMMAND_TAG`].
+    tag: u8,
+    request: R,
+    /// The event that caused the proposal. It lets the viewer follow a client into `apply`.
+    cause: Option<Stamp>,
+}
+
+/// What has become of a request on this server.
+enum Status<'a, Output> {
+    /// It has yet to be applied.
+    Pending,
+    Applied(&'a Output),
+    /// Its client has stopped waiting, so it is no longer executed and its result is not stored.
+    Abandoned,
 }
 
 /// The content of a snapshot.
@@ -38,7 +67,9 @@ struct State<M: StateMachine> {
 /// The results that a client may still ask for.
 #[derive(Serialize, Deserialize)]
 struct Session<Output> {
+    /// The client no longer waits for any request with a lower number.
     oldest_pending: u64,
+    /// The results of the applied requests from `oldest_pending` on, by request number.
     outputs: BTreeMap<u64, Output>,
 }
 
@@ -59,14 +90,15 @@ impl<M: StateMachine> State<M> {
         }
     }
 
-    /// Returns `None` if the request has yet to be applied.
-    fn response(&self, request: &Request<M::Command>) -> Option<Response<M::Output>> {
-        let session = self.sessions.get(&request.session)?;
+    fn status(&self, request: &Request<M::Command>) -> Status<'_, M::Output> {
+        let Some(session) = self.sessions.get(&request.session) else { return Status::Pending };
         if request.number < session.oldest_pending {
-            // The client has stopped waiting.
-            return Some(Response::NotLeader { leader: None });
+            return Status::Abandoned;
         }
-        session.outputs.get(&request.number).cloned().map(Response::Done)
+        match session.outputs.get(&request.number) {
+            Some(output) => Status::Applied(output),
+            None => Status::Pending,
+        }
     }
 }
 
@@ -79,7 +111,7 @@ impl<M: StateMachine> Shared<M> {
                 self.snapshot_index.set(snapshot.index);
             }
             Delivery::Command { index, command, .. } => {
-                let (_, request, cause): (u8, _, _) = decode(&command).unwrap_or_else(Self::fail);
+                let LogEntry { request, cause, .. } = decode(&command).unwrap_or_else(Self::fail);
                 match cause {
                     Some(cause) => labrpc::with_cause_sync(cause, || state.apply(&request)),
                     None => state.apply(&request),
@@ -104,7 +136,7 @@ impl<M: StateMachine> Shared<M> {
 
 impl<M: StateMachine> Clone for Replica<M> {
     fn clone(&self) -> Self {
-        Replica(self.0.clone())
+        Replica { shared: self.shared.clone() }
     }
 }
 
@@ -116,16 +148,16 @@ impl<M: StateMachine> Replica<M> {
     /// Panics in the same cases as [`start_raft`].
     #[track_caller]
     pub fn start(node: &Node, group: &[Server]) -> Replica<M> {
-        let replica = Replica(Rc::new(Shared {
+        let shared = Rc::new(Shared {
             raft: OnceCell::new(),
             state: RefCell::new(State { machine: M::default(), sessions: BTreeMap::new() }),
             snapshot_index: Cell::new(0),
             applied: Notify::new(),
-        }));
-        let shared = replica.0.clone();
+        });
+        let replica = Replica { shared: shared.clone() };
         let raft = start_raft(node, group, Box::new(move |delivery| shared.deliver(delivery)));
-        replica.0.raft.get_or_init(|| raft);
-        node.serve(Service(replica.clone()));
+        replica.shared.raft.get_or_init(|| raft);
+        node.serve(Service { replica: replica.clone() });
         replica
     }
 
@@ -136,41 +168,61 @@ impl<M: StateMachine> Replica<M> {
 
     /// Reads this server's copy, which may be stale even on the leader.
     pub fn inspect<T>(&self, read: impl FnOnce(&M) -> T) -> T {
-        read(&self.0.state.borrow().machine)
+        read(&self.shared.state.borrow().machine)
     }
 
     fn raft(&self) -> &Raft {
-        self.0.raft.get().expect("`start` has set it")
+        self.shared.raft.get().expect("`start` has set it")
     }
 
-    async fn execute(&self, request: Request<M::Command>) -> Response<M::Output> {
-        let raft = self.raft();
-        let find_response = || self.0.state.borrow().response(&request);
-        // The first byte keeps a command from looking like one of Raft's own entries. The cause lets
-        // the viewer follow a client into `apply`.
-        let entry = (0_u8, &request, labrpc::current_cause());
+    fn is_pending(&self, request: &Request<M::Command>) -> bool {
+        matches!(self.shared.state.borrow().status(request), Status::Pending)
+    }
 
-        // Propose the request unless it has been applied. Then wait until it is, or until this
-        // server no longer leads the term of the entry.
-        if find_response().is_none()
-            && let Ok((_, term)) = raft.propose(encode(&entry)).await
-        {
-            while find_response().is_none() && raft.get_state() == (term, true) {
-                tokio::select! {
-                    () = self.0.applied.notified() => {}
-                    () = raft.moved() => {}
-                }
+    fn is_leader_in(&self, term: Term) -> bool {
+        self.is_leader() && self.raft().state().term == term
+    }
+
+    /// Replicates a client's request, and returns the response for the client.
+    async fn execute(&self, request: Request<M::Command>) -> Response<M::Output> {
+        // A retry may have been applied already.
+        if self.is_pending(&request) {
+            self.propose_and_wait(&request).await;
+        }
+
+        match self.shared.state.borrow().status(&request) {
+            Status::Applied(output) => Response::Done(output.clone()),
+            // This server is not the leader, or has lost its leadership. The client retries.
+            Status::Pending => Response::NotLeader { leader: self.raft().state().leader_id },
+            // The call needs a response, but the client no longer reads it.
+            Status::Abandoned => Response::NotLeader { leader: None },
+        }
+    }
+
+    /// Proposes a request. Returns once it is no longer pending, or this server does not lead the
+    /// term of the proposal.
+    async fn propose_and_wait(&self, request: &Request<M::Command>) {
+        let entry = LogEntry { tag: COMMAND_TAG, request, cause: labrpc::current_cause() };
+        let Ok((_, term)) = self.raft().propose(encode(&entry)).await else { return };
+
+        // Check again after each delivery, and after each change of the term, role or leader.
+        while self.is_pending(request) && self.is_leader_in(term) {
+            tokio::select! {
+                () = self.shared.applied.notified() => {}
+                () = self.raft().moved() => {}
             }
         }
-        find_response().unwrap_or(Response::NotLeader { leader: raft.state().leader_id })
     }
 }
 
-struct Service<M: StateMachine>(Replica<M>);
+/// Answers clients' calls. It is a separate type so that `Serve` is not part of the public API.
+struct Service<M: StateMachine> {
+    replica: Replica<M>,
+}
 
 impl<M: StateMachine> Clone for Service<M> {
     fn clone(&self) -> Self {
-        Service(self.0.clone())
+        Service { replica: self.replica.clone() }
     }
 }
 
@@ -179,6 +231,6 @@ impl<M: StateMachine> Serve for Service<M> {
     type Resp = Response<M::Output>;
 
     async fn serve(self, _: Context, request: Self::Req) -> Result<Self::Resp, ServerError> {
-        Ok(self.0.execute(request).await)
+        Ok(self.replica.execute(request).await)
     }
 }

@@ -144,6 +144,7 @@ fn reading_order(files: &Files) -> anyhow::Result<Vec<String>> {
             }
         }
     }
+    // Move the extension guide to the end. The sort is stable.
     pages.sort_by_key(|path| path == EXTENSION_GUIDE);
     Ok(pages)
 }
@@ -285,9 +286,9 @@ impl Reader<'_> {
                 edit(&root, &step).context(location)?;
                 continue;
             };
-            let shorter =
+            let quick_command =
                 command.replace("grade run ", "grade run --part lab2a --rubric ../quick.toml ");
-            let command = if self.is_quick { &shorter } else { command };
+            let command = if self.is_quick { &quick_command } else { command };
             eprint!("{location}: {command}");
             let started = Instant::now();
             let result = terminal.run(command, failure);

@@ -19,7 +19,8 @@ const CARGO_VAR_PREFIXES: [&str; 3] = ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_T
 /// Time limit for a command, including its first build.
 const TIMEOUT: Duration = Duration::from_secs(3600);
 /// Each command has its own shell, which takes over the directory and the variables from the
-/// previous one.
+/// previous one. The script loads them from the file `$0`, runs the command `$1`, and saves them
+/// again if it succeeds.
 const SCRIPT: &str =
     r#"set -o pipefail; . "$0"; eval "$1" || exit; { export -p; printf 'cd %q\n' "$PWD"; } >"$0""#;
 
@@ -34,7 +35,9 @@ pub(super) struct Terminal {
 }
 
 /// A command and the processes that it starts. They are stopped on drop.
-struct Job(Child);
+struct Job {
+    shell: Child,
+}
 
 impl Drop for Job {
     fn drop(&mut self) {
@@ -42,12 +45,12 @@ impl Drop for Job {
         // must have released their ports before the next page starts others.
         let stop = "kill -- -$0; for _ in {1..30}; do kill -0 -- -$0 || exit; sleep 0.1; done; \
                     kill -9 -- -$0";
-        if matches!(self.0.try_wait(), Ok(None)) {
+        if matches!(self.shell.try_wait(), Ok(None)) {
             let _ = Command::new("bash")
-                .args(["-c", stop, &self.0.id().to_string()])
+                .args(["-c", stop, &self.shell.id().to_string()])
                 .stderr(Stdio::null())
                 .status();
-            let _ = self.0.kill().and_then(|()| self.0.wait());
+            let _ = self.shell.kill().and_then(|()| self.shell.wait());
         }
     }
 }
@@ -76,14 +79,14 @@ impl Terminal {
         let mut shell = self.shell(command, is_server);
         let file = File::create(&log)?;
         shell.stdout(file.try_clone()?).stderr(file);
-        let mut job = Job(shell.spawn().context("cannot start bash")?);
+        let mut job = Job { shell: shell.spawn().context("cannot start bash")? };
 
         // Wait until the command exits or, for a server, until it is ready.
         let started = Instant::now();
         let read_output =
             || String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
         let status = loop {
-            if let Some(status) = job.0.try_wait()? {
+            if let Some(status) = job.shell.try_wait()? {
                 break status;
             }
             if ready_text.is_some_and(|text| read_output().contains(text)) {

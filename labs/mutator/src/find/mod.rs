@@ -41,13 +41,13 @@ pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
             text,
             names,
             body_index: index,
-            bytes: byte_range(block),
-            output: match &signature.output {
-                ReturnType::Default => String::new(),
-                ReturnType::Type(_, output) => text[output.span().byte_range()].to_owned(),
+            body_bytes: byte_range(block),
+            return_type: match &signature.output {
+                ReturnType::Default => None,
+                ReturnType::Type(_, output) => Some(&text[output.span().byte_range()]),
             },
             variables: Vec::new(),
-            statements: BTreeSet::new(),
+            statement_starts: BTreeSet::new(),
             closure_depth: 0,
             seen_bodies: BTreeSet::new(),
             file_mutants: &mut result,
@@ -89,13 +89,13 @@ struct Finder<'a> {
     /// The number of the current function.
     body_index: usize,
     /// The byte range of its body.
-    bytes: Range<usize>,
-    /// Its return type, as written.
-    output: String,
+    body_bytes: Range<usize>,
+    /// Its return type, as written; `None` if it returns nothing.
+    return_type: Option<&'a str>,
     /// The variables in scope, the innermost last.
     variables: Vec<Variable>,
-    /// The positions of statements whose value is not used.
-    statements: BTreeSet<usize>,
+    /// The start offsets of the statements whose value is not used.
+    statement_starts: BTreeSet<usize>,
     /// The number of enclosing closures and async blocks. Inside them, `return` does not exit the
     /// function.
     closure_depth: usize,
@@ -112,13 +112,14 @@ impl Finder<'_> {
     fn add(&mut self, kind: Kind, range: Range<usize>, replacement: impl Into<String>) {
         let replacement = replacement.into();
         let body = [
-            &self.text[self.bytes.start..range.start],
+            &self.text[self.body_bytes.start..range.start],
             &replacement,
-            &self.text[range.end..self.bytes.end],
+            &self.text[range.end..self.body_bytes.end],
         ]
         .concat();
         // Two different edits may have the same result.
-        if self.seen_bodies.insert(without_spaces(&body)) {
+        let is_new = self.seen_bodies.insert(without_spaces(&body));
+        if is_new {
             let line = self.text[..range.start].matches('\n').count() + 1;
             self.file_mutants.mutants.push(Mutant {
                 kind,
@@ -182,7 +183,7 @@ impl Finder<'_> {
             return;
         }
         if let Stmt::Expr(_, Some(_)) = statement {
-            self.statements.insert(statement.span().byte_range().start);
+            self.statement_starts.insert(statement.span().byte_range().start);
         }
         if matches!(statement, Stmt::Expr(..) | Stmt::Macro(_)) {
             self.replace(Kind::Removed, statement, "");
@@ -215,7 +216,7 @@ impl Finder<'_> {
             statement,
             Stmt::Expr(Expr::Return(_) | Expr::Break(_) | Expr::Continue(_), _)
         );
-        if self.closure_depth > 0 || is_jump || (is_last && self.output.is_empty()) {
+        if self.closure_depth > 0 || is_jump || (is_last && self.return_type.is_none()) {
             return;
         }
 
@@ -226,7 +227,7 @@ impl Finder<'_> {
             _ => " ".to_owned(),
         };
 
-        for early_return in early_returns(&self.output) {
+        for early_return in early_returns(self.return_type) {
             // At the end of the function, returning the same value early would change nothing.
             if is_last && *early_return == format!("return {};", self.source(statement)) {
                 continue;
@@ -260,7 +261,7 @@ impl Finder<'_> {
     /// Changes the value of the block's last expression, which the function returns.
     fn mutate_tail(&mut self, block: &Block) {
         if let Some(Stmt::Expr(value, None)) = block.stmts.last()
-            && !self.output.is_empty()
+            && self.return_type.is_some()
         {
             self.mutate_value(value);
         }
@@ -310,8 +311,8 @@ impl Finder<'_> {
         }
     }
 
-    /// Replaces a variable with others of the same type. `before` is put in front of the new name.
-    fn mutate_variable(&mut self, name: &str, range: Range<usize>, before: &str) {
+    /// Replaces a variable with others of the same type. `prefix` is put in front of the new name.
+    fn mutate_variable(&mut self, name: &str, range: Range<usize>, prefix: &str) {
         let Some(variable) = self.variables.iter().rfind(|variable| variable.name == name) else {
             return;
         };
@@ -334,7 +335,7 @@ impl Finder<'_> {
             }
         }
         for other in others {
-            self.add(Kind::Name, range.clone(), format!("{before}{other}"));
+            self.add(Kind::Name, range.clone(), format!("{prefix}{other}"));
         }
     }
 
@@ -346,9 +347,9 @@ impl Finder<'_> {
 }
 
 /// Returns the `return` statements to try in a function with this return type.
-fn early_returns(output: &str) -> &'static [&'static str] {
+fn early_returns(return_type: Option<&str>) -> &'static [&'static str] {
+    let Some(output) = return_type else { return &["return;"] };
     match output {
-        "" => &["return;"],
         "bool" => &["return true;", "return false;"],
         _ if output.starts_with("Option<") => &["return None;"],
         _ if output.starts_with("Result<()") => &["return Ok(());"],

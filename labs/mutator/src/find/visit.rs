@@ -200,7 +200,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
         // Replace the call with its receiver, or its only argument. Skip a call that is a whole
         // statement: what remains would have no effect, and removing it is a separate change.
-        let is_statement = self.statements.contains(&node.span().byte_range().start);
+        let is_statement = self.statement_starts.contains(&node.span().byte_range().start);
         if !NEVER_REMOVED.contains(&name.as_str()) && !is_statement {
             let receiver = self.source(&node.receiver).to_owned();
             self.replace(Kind::Call, node, receiver);
@@ -287,10 +287,9 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                 let mut nested = Finder {
                     file_mutants: &mut *self.file_mutants,
                     variables: self.variables.clone(),
-                    bytes: self.bytes.clone(),
-                    statements: BTreeSet::new(),
+                    body_bytes: self.body_bytes.clone(),
+                    statement_starts: BTreeSet::new(),
                     seen_bodies: std::mem::take(&mut self.seen_bodies),
-                    output: self.output.clone(),
                     ..*self
                 };
                 for argument in &arguments {

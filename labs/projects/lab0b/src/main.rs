@@ -74,6 +74,7 @@ fn run_servers(directory: &Directory) -> anyhow::Result<()> {
         std::thread::sleep(POLL_INTERVAL);
         for (number, server) in (1..).zip(&mut servers) {
             let Some(status) = server.exit_status() else { continue };
+            // A server that was killed by a signal has no exit code. Any other exit is a failure.
             if status.code().is_some() {
                 let output = fs::read_to_string(directory.log(number)).unwrap_or_default();
                 bail!("s{number} failed with {status}:\n{}", output.trim_end());
@@ -110,7 +111,8 @@ fn check_output(directory: &Directory, expected: &BTreeMap<String, usize>) -> an
         for pair in pairs.with_context(|| format!("the coordinator returned without {name}"))? {
             let word = pair.key.escape_debug().to_string();
             ensure!(expected.contains_key(&pair.key), "{name} has `{word}`, which no input has");
-            ensure!(counts.insert(pair.key, pair.value).is_none(), "the output has `{word}` twice");
+            ensure!(!counts.contains_key(&pair.key), "the output has `{word}` twice");
+            counts.insert(pair.key, pair.value);
         }
     }
     for (word, count) in expected {

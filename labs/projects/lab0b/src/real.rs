@@ -16,6 +16,7 @@ pub(crate) const DIRECTORY_VAR: &str = "LAB0B_DIRECTORY";
 pub(crate) const PARTITIONS: usize = 4;
 /// All map tasks together are slowed down by this much, which leaves time to kill a worker.
 const TOTAL_DELAY: Duration = Duration::from_secs(45);
+/// The limit on the delay of a single map task.
 const MAX_DELAY: Duration = Duration::from_secs(2);
 
 /// Returns the words of a text, in lower case.
@@ -39,7 +40,7 @@ pub(crate) fn start(node: Node) {
         std::process::exit(1);
     }));
 
-    let directory = Directory(std::env::var_os(DIRECTORY_VAR).unwrap_or_default().into());
+    let directory = Directory { root: std::env::var_os(DIRECTORY_VAR).unwrap_or_default().into() };
     let id = node.id();
     let backend: Backend = Rc::new(move |request| {
         let directory = directory.clone();
@@ -56,7 +57,9 @@ pub(crate) fn start(node: Node) {
 /// The directory of a run. It has `inputs`, the shared `files`, and each server's disk, trace and
 /// output.
 #[derive(Clone)]
-pub(crate) struct Directory(PathBuf);
+pub(crate) struct Directory {
+    root: PathBuf,
+}
 
 impl Directory {
     pub(crate) fn create(root: &Path, inputs: &[String]) -> anyhow::Result<Directory> {
@@ -67,7 +70,7 @@ impl Directory {
         fs::create_dir_all(root.join("files")).with_context(context)?;
         fs::create_dir_all(root.join("inputs")).with_context(context)?;
 
-        let directory = Directory(root.to_owned());
+        let directory = Directory { root: root.to_owned() };
         for (input, text) in inputs.iter().enumerate() {
             fs::write(directory.input(input), text).with_context(context)?;
         }
@@ -75,28 +78,28 @@ impl Directory {
     }
 
     pub(crate) fn root(&self) -> &Path {
-        &self.0
+        &self.root
     }
 
     pub(crate) fn log(&self, server: usize) -> PathBuf {
-        self.0.join(format!("s{server}.log"))
+        self.root.join(format!("s{server}.log"))
     }
 
     pub(crate) fn is_finished(&self) -> bool {
-        self.0.join("finished").exists()
+        self.root.join("finished").exists()
     }
 
     fn input(&self, input: usize) -> PathBuf {
-        self.0.join("inputs").join(input.to_string())
+        self.root.join("inputs").join(input.to_string())
     }
 
     fn file(&self, name: &str) -> PathBuf {
-        self.0.join("files").join(name)
+        self.root.join("files").join(name)
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(self.0.join(folder))? {
+        for entry in fs::read_dir(self.root.join(folder))? {
             names.push(entry?.file_name().to_string_lossy().into_owned());
         }
         names.sort();
@@ -138,7 +141,7 @@ impl Directory {
             }
             Request::Remove(name) => fs::remove_file(self.file(&name)),
             Request::Returned if node == COORDINATOR.into() => {
-                fs::write(self.0.join("finished"), "")
+                fs::write(self.root.join("finished"), "")
             }
             Request::Returned => Ok(()),
         };
@@ -146,7 +149,7 @@ impl Directory {
         match result {
             Ok(()) => Ok(Response::Done),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Response::NotFound),
-            Err(error) => bail!("cannot write to {}: {error}", self.0.display()),
+            Err(error) => bail!("cannot write to {}: {error}", self.root.display()),
         }
     }
 

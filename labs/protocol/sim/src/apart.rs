@@ -58,7 +58,8 @@ pub(crate) fn start(network: SimNetwork, servers: u8) -> Program<Node> {
 fn start_node(environment: Environment, servers: u8) -> Node {
     let host = environment.host.clone();
     protocol::record_by_default(host.recorder().clone());
-    let node = Node::start(host.clone(), host.disk(), Rc::new(GuestNetwork(environment)), servers);
+    let node =
+        Node::start(host.clone(), host.disk(), Rc::new(GuestNetwork { environment }), servers);
     if node.id().server().is_some() {
         start_server(node.clone());
     }
@@ -77,12 +78,14 @@ enum Route {
 }
 
 /// The network as a node's process sees it.
-struct GuestNetwork(Environment);
+struct GuestNetwork {
+    environment: Environment,
+}
 
 impl GuestNetwork {
     fn open(&self, route: Route, service: &'static str) -> Rc<dyn Wire> {
         // The server is a placeholder: the `Router` looks only at the route.
-        Rc::new(RoutedWire { route, wire: (self.0.dial)(Server(1), service) })
+        Rc::new(RoutedWire { route, wire: (self.environment.dial)(Server(1), service) })
     }
 }
 
@@ -100,7 +103,7 @@ impl Network for GuestNetwork {
     }
 
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>) {
-        (self.0.serve)(service, handler);
+        (self.environment.serve)(service, handler);
     }
 
     fn device(&self) -> Option<Rc<dyn Wire>> {

@@ -25,6 +25,7 @@ const SETTLE_MS: u64 = 10_000;
 /// The adversary aims at the events that it has seen, so it watches for a while before each attack.
 const WARM_UP_MS: u64 = 500;
 
+/// Checks that a history is linearizable, and returns the number of results that it checked.
 type HistoryCheck = Box<dyn Fn() -> Result<usize, Violation>>;
 
 /// What a test adds to its run.
@@ -32,8 +33,14 @@ type HistoryCheck = Box<dyn Fn() -> Result<usize, Violation>>;
 pub(crate) struct Additions {
     pub(crate) histories: RefCell<Vec<HistoryCheck>>,
     /// The first requirement that the test has found violated.
-    pub(crate) failure: RefCell<Option<(&'static RuleInfo, Violation)>>,
+    pub(crate) failure: RefCell<Option<FailedRequirement>>,
     pub(crate) device: Device,
+}
+
+/// What a test has passed to [`Cluster::fail`].
+pub(crate) struct FailedRequirement {
+    pub(crate) requirement: &'static RuleInfo,
+    pub(crate) violation: Violation,
 }
 
 /// The servers and links that a test asks for, and how they can fail.
@@ -59,7 +66,7 @@ pub struct Cluster {
     pub(crate) adversary: Adversary,
     launcher: Launcher,
     /// The number of clients so far.
-    clients: Rc<Cell<u32>>,
+    client_count: Rc<Cell<u32>>,
     additions: Rc<Additions>,
 }
 
@@ -104,7 +111,8 @@ impl Launcher {
         }
     }
 
-    /// Keeps a server down, unless shrinking has left out its crash.
+    /// Marks a crashed server as gone for good. Does nothing if the server is still up, which
+    /// happens when shrinking has left out its crash.
     fn retire(&self, server: Server) {
         if self.sim.is_up(server.into()) {
             return;
@@ -166,7 +174,7 @@ impl Cluster {
             sim.keep_order();
         }
 
-        let cluster = Cluster { adversary, sim, launcher, clients: Rc::default(), additions };
+        let cluster = Cluster { adversary, sim, launcher, client_count: Rc::default(), additions };
         for server in cluster.servers() {
             cluster.launcher.start(server);
         }
@@ -202,8 +210,8 @@ impl Cluster {
     }
 
     fn new_client(&self) -> schema::Node {
-        self.clients.set(self.clients.get() + 1);
-        schema::Node::Client(self.clients.get())
+        self.client_count.set(self.client_count.get() + 1);
+        schema::Node::Client(self.client_count.get())
     }
 
     /// Runs students' code on a new client, and returns its result. Unlike the code of a
@@ -240,8 +248,8 @@ impl Cluster {
         let mut failure = self.additions.failure.borrow_mut();
         if failure.is_none() {
             self.adversary.report(Err(unmet(name, &violation.message, description, Vec::new())));
-            let info = Box::leak(Box::new(RuleInfo::custom(name, description, "")));
-            *failure = Some((info, violation));
+            let requirement = Box::leak(Box::new(RuleInfo::custom(name, description, "")));
+            *failure = Some(FailedRequirement { requirement, violation });
         }
     }
 
@@ -267,7 +275,7 @@ impl Cluster {
     /// Ends all faults, and waits for the clients and then for the servers.
     pub(crate) async fn settle(&self) -> ScenarioResult {
         self.adversary.heal();
-        let clients = (1..=self.clients.get()).map(schema::Node::Client);
+        let clients = (1..=self.client_count.get()).map(schema::Node::Client);
         let nodes: Vec<_> = self.servers().into_iter().map(Into::into).chain(clients).collect();
         self.sim.end_faults(&nodes);
         for server in self.servers() {

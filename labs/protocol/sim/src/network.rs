@@ -43,18 +43,21 @@ impl Network for SimNetwork {
     }
 
     fn device(&self) -> Option<Rc<dyn Wire>> {
-        Some(Rc::new(DeviceWire(self.clone())))
+        Some(Rc::new(DeviceWire { network: self.clone() }))
     }
 }
 
-struct DeviceWire(SimNetwork);
+/// A node's connection to the device.
+struct DeviceWire {
+    network: SimNetwork,
+}
 
 impl Wire for DeviceWire {
     fn call(
         &self,
         request: Packet<Vec<u8>>,
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
-        let SimNetwork { sim, id, device } = self.0.clone();
+        let SimNetwork { sim, id, device } = self.network.clone();
         let (sender, receiver) = tokio::sync::oneshot::channel();
 
         // Like a system call, the task pauses and crashes with its node, but cannot be cancelled.
@@ -73,6 +76,7 @@ impl Wire for DeviceWire {
         Box::pin(async {
             match receiver.await {
                 Ok(response) => response.map_err(RpcError::Server),
+                // The task was dropped with its node, so the call never returns.
                 Err(_) => std::future::pending().await,
             }
         })

@@ -19,7 +19,8 @@ pub struct Test {
     description: &'static str,
     layout: Layout,
     points: u32,
-    optional: &'static [&'static str],
+    /// The rules that may have nothing to check.
+    optional_rules: &'static [&'static str],
     own_rules: Option<Vec<Rule>>,
     story: Box<dyn Fn(Cluster) -> LocalBoxFuture<'static, ()> + Send + Sync>,
 }
@@ -33,7 +34,7 @@ impl Test {
     {
         let story = Box::new(move |cluster| Box::pin(body(cluster)) as _);
         let layout = Layout::default();
-        Test { name, description, layout, points: 0, optional: &[], own_rules: None, story }
+        Test { name, description, layout, points: 0, optional_rules: &[], own_rules: None, story }
     }
 
     /// Returns its name.
@@ -88,7 +89,7 @@ impl Test {
     /// nothing fails it.
     #[must_use]
     pub fn not_exercising(self, optional: &'static [&'static str]) -> Test {
-        Test { optional, ..self }
+        Test { optional_rules: optional, ..self }
     }
 
     /// Judges this test by these rules, in place of the suite's.
@@ -111,7 +112,7 @@ impl Test {
     fn scenario(&self, suite: &Suite) -> Scenario {
         let rules = self.rules_in(suite);
         let required =
-            rules.iter().map(|rule| rule.info.id).filter(|id| !self.optional.contains(id));
+            rules.iter().map(|rule| rule.info.id).filter(|id| !self.optional_rules.contains(id));
         Scenario {
             name: self.name,
             part: part_of(self.name),

@@ -1,6 +1,6 @@
 //! Adds the verdicts of a project's rules to a run, which is then cut off at the first violation.
 
-use crate::cluster::Additions;
+use crate::cluster::{Additions, FailedRequirement};
 use labrpc::schema::KitEvent;
 use protocol::{Rule, Trace, Violation};
 use scenario::{Ending, Run, catch_panic};
@@ -14,7 +14,8 @@ pub(crate) static LINEARIZABILITY: RuleInfo = RuleInfo::custom(
     "",
 );
 
-static MODELS: LazyLock<Rule> = LazyLock::new(|| function_in_tests(&LINEARIZABILITY));
+/// Stands for the test's histories in a trace's list of rules.
+static HISTORIES_RULE: LazyLock<Rule> = LazyLock::new(|| function_in_tests(&LINEARIZABILITY));
 
 /// Judges a finished run by the rules, and by the histories and requirements that its test added.
 pub(crate) fn add(run: &mut Run, rules: &'static [Rule], additions: &Additions) {
@@ -40,7 +41,8 @@ pub(crate) fn add(run: &mut Run, rules: &'static [Rule], additions: &Additions) 
         run.verdicts.push(&LINEARIZABILITY, trace.verdict(&LINEARIZABILITY, result));
     }
 
-    if let Some((requirement, violation)) = additions.failure.take() {
+    let failure = additions.failure.take();
+    if let Some(FailedRequirement { requirement, violation }) = failure {
         run.verdicts.push(requirement, trace.verdict(requirement, Err(violation)));
     }
     if let Some(model) = protocol::unchecked_model(&trace) {
@@ -60,12 +62,13 @@ fn panicked(culprit: &str, panic: &str) -> Violation {
     Violation::undecided(format!("your {culprit} panicked: {panic}"))
 }
 
-/// Adds the models to the trace's rules, so that other programs do not pass it without them.
+/// Adds linearizability to the list of rules in the trace's first record. Other programs cannot
+/// check the test's histories, and would otherwise let the trace pass.
 fn declare_linearizability(run: &mut Run, rules: &[Rule]) {
     if let Some(record) = run.records.first_mut()
         && matches!(KitEvent::decode(&record.event), Some(KitEvent::Rules { .. }))
     {
-        record.event = rules_event(rules.iter().chain([&*MODELS]));
+        record.event = rules_event(rules.iter().chain([&*HISTORIES_RULE]));
     }
 }
 
@@ -85,17 +88,17 @@ fn stop_at_first_violation(run: &mut Run, rules: &[Rule]) {
 
 /// Returns the number of records that show a violation: usually those up to its last witness.
 fn records_needed(run: &Run, rules: &[Rule], violation: &tracecheck::Violation) -> usize {
-    let all = run.records.len();
-    let Some(witness) = violation.witnesses.last() else { return all };
-    let Some(last) = run.records.iter().position(|record| record.at == witness.at) else {
-        return all;
+    let record_count = run.records.len();
+    let Some(witness) = violation.witnesses.last() else { return record_count };
+    let Some(witness_index) = run.records.iter().position(|record| record.at == witness.at) else {
+        return record_count;
     };
     let Some(rule) = rules.iter().find(|rule| rule.info == *violation.rule) else {
-        return last + 1;
+        return witness_index + 1;
     };
 
     // A violation that only the complete run shows, such as a missing event, needs all records.
-    let trace = Trace::new(&run.records[..=last], &run.header.servers);
+    let trace = Trace::new(&run.records[..=witness_index], &run.header.servers);
     let is_violated = catch_panic(|| rule.judge(&trace).is_err_and(|error| !error.is_undecided));
-    if is_violated == Ok(true) { last + 1 } else { all }
+    if is_violated == Ok(true) { witness_index + 1 } else { record_count }
 }

@@ -1,7 +1,7 @@
 //! Keeps a simulated run's operations in memory, for models whose calls cannot be serialized.
 
 use super::recorded::{describe_call, describe_outcome};
-use super::verdict::{Instant, Operation, judge};
+use super::verdict::{Completion, Instant, Operation, judge};
 use super::{Model, Outcome};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Fields};
@@ -37,11 +37,12 @@ impl<M: Model> History<M> {
         let index = self.operations.borrow().len();
         let text = format!("{call:?}");
         let invoked = self.log(&recorder, describe_call(&text));
-        self.operations.borrow_mut().push(Operation { call, invoked, response: None });
+        self.operations.borrow_mut().push(Operation { call, invoked, completion: None });
 
         let outcome = operation.await;
         let returned = self.log(&recorder, describe_outcome(&text, &outcome));
-        self.operations.borrow_mut()[index].response = Some((returned, outcome.clone()));
+        self.operations.borrow_mut()[index].completion =
+            Some(Completion { returned, outcome: outcome.clone() });
         outcome
     }
 

@@ -4,7 +4,7 @@
 //! - Reason: whatever a client can send, it can record.
 //! - Rejected: JSON, which loses `Some(None)`, large numbers and maps whose keys are not strings.
 
-use super::verdict::{Instant, Operation, judge};
+use super::verdict::{Completion, Instant, Operation, judge};
 use super::{Model, Outcome};
 use crate::Node;
 use labrpc::schema::{KitEvent, Record, Stamp};
@@ -25,14 +25,14 @@ impl Node {
         operation: impl Future<Output = Outcome<M::Output>>,
     ) -> Outcome<M::Output> {
         let text = format!("{call:?}");
-        let record = |text, value, invocation| {
+        let record_step = |text, value, invocation| {
             let model = type_name::<M>().to_owned();
             let event = KitEvent::Operation { text, model, value, invocation };
             self.recorder().record(event.encode(), None, None)
         };
-        let invoked = record(describe_call(&text), encode(&call), None);
+        let invoked = record_step(describe_call(&text), encode(&call), None);
         let outcome = operation.await;
-        record(describe_outcome(&text, &outcome), encode(&outcome), Some(invoked.seq));
+        record_step(describe_outcome(&text, &outcome), encode(&outcome), Some(invoked.seq));
         outcome
     }
 }
@@ -79,28 +79,31 @@ where
 {
     let mut operations: BTreeMap<Stamp, Operation<M>> = BTreeMap::new();
     for (rank, step) in select(records, type_name::<M>())?.into_iter().enumerate() {
-        let Step { at, ref name, invocation, .. } = step;
-        let instant = Instant { rank, stamp: at };
+        let Step { stamp, ref text, invocation, .. } = step;
+        let instant = Instant { rank, stamp };
         let Some(seq) = invocation else {
             let call = read_value(&step, |call| describe_call(&format!("{call:?}")))?;
-            operations.insert(at, Operation { call, invoked: instant, response: None });
+            operations.insert(stamp, Operation { call, invoked: instant, completion: None });
             continue;
         };
 
-        let operation = operations.get_mut(&Stamp { seq, ..at }).ok_or_else(|| {
-            Violation::undecided(format!("the trace lacks the invocation of `{name}` ({at})."))
+        let operation = operations.get_mut(&Stamp { seq, ..stamp }).ok_or_else(|| {
+            Violation::undecided(format!("the trace lacks the invocation of `{text}` ({stamp})."))
         })?;
         let call = format!("{:?}", operation.call);
         let outcome = read_value(&step, |outcome| describe_outcome(&call, outcome))?;
-        operation.response = Some((instant, outcome));
+        operation.completion = Some(Completion { returned: instant, outcome });
     }
     Ok(operations.into_values().collect())
 }
 
 /// The record of an invocation or a response. See [`KitEvent::Operation`].
 struct Step {
-    at: Stamp,
-    name: String,
+    stamp: Stamp,
+    t_ns: u64,
+    /// The call or its outcome, as reports show it.
+    text: String,
+    /// The encoded call or outcome.
     value: Vec<u8>,
     /// For a response, the sequence number of its invocation's record.
     invocation: Option<u64>,
@@ -122,17 +125,17 @@ fn select(records: &[Record], wanted_model: &str) -> Result<Vec<Step>, Violation
                      the run."
                 )));
             }
-            selected.push((t_ns, Step { at: *at, name: text, value, invocation }));
+            selected.push(Step { stamp: *at, t_ns: *t_ns, text, value, invocation });
         }
     }
-    selected.sort_by_key(|(t_ns, _)| *t_ns);
-    Ok(selected.into_iter().map(|(_, record)| record).collect())
+    selected.sort_by_key(|step| step.t_ns);
+    Ok(selected)
 }
 
 /// Decodes a call or an outcome. The encoding has no types, so the value is accepted only if it
 /// prints as it did when it was recorded.
 fn read_value<T: DeserializeOwned>(
-    Step { at, name, value, .. }: &Step,
+    Step { stamp, text, value, .. }: &Step,
     describe: impl Fn(&T) -> String,
 ) -> Result<T, Violation> {
     // Also compare the texts as sorted bytes, because a hash map prints its entries in any order.
@@ -141,13 +144,18 @@ fn read_value<T: DeserializeOwned>(
         bytes.sort_unstable();
         bytes
     };
-    let cause = match decode(value).map(|value| (describe(&value), value)) {
-        Ok((text, value)) if text == *name || sorted(&text) == sorted(name) => return Ok(value),
-        Ok((text, _)) => format!("it is deserialized as `{text}`"),
+    let cause = match decode(value) {
+        Ok(decoded) => {
+            let decoded_text = describe(&decoded);
+            if decoded_text == *text || sorted(&decoded_text) == sorted(text) {
+                return Ok(decoded);
+            }
+            format!("it is deserialized as `{decoded_text}`")
+        }
         Err(error) => error,
     };
     Err(Violation::undecided(format!(
-        "cannot read `{name}` ({at}): {cause}. Derive Serialize and Deserialize without \
+        "cannot read `{text}` ({stamp}): {cause}. Derive Serialize and Deserialize without \
          attributes, and repeat the run after changing the types."
     )))
 }

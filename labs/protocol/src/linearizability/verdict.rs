@@ -23,18 +23,28 @@ pub(super) struct Instant {
     pub(super) stamp: Stamp,
 }
 
-/// A client's call, and its response if it got one.
+/// A client's call, and its completion if it returned.
 pub(super) struct Operation<M: Model> {
     pub(super) call: M::Call,
     pub(super) invoked: Instant,
-    pub(super) response: Option<(Instant, Outcome<M::Output>)>,
+    pub(super) completion: Option<Completion<M::Output>>,
+}
+
+/// When an operation returned, and what its client learned.
+pub(super) struct Completion<Output> {
+    pub(super) returned: Instant,
+    pub(super) outcome: Outcome<Output>,
 }
 
 impl<M: Model> Operation<M> {
     /// Returns when it returned and with which result, if it is known to have taken effect.
     fn result(&self) -> Option<(Instant, &M::Output)> {
-        let Some((at, Outcome::Done(output))) = &self.response else { return None };
-        Some((*at, output))
+        match &self.completion {
+            Some(Completion { returned, outcome: Outcome::Done(output) }) => {
+                Some((*returned, output))
+            }
+            _ => None,
+        }
     }
 }
 
@@ -52,20 +62,21 @@ pub(super) fn judge<M: Model>(initial: &M, history: &[Operation<M>]) -> Result<u
 
         let limit = max_steps + STEPS_PER_OPERATION * operations.len();
         let mut results = Numbering::new();
-        let Some(found) = search(initial, &operations, &mut results, limit, Grouping::ByText)
+        let Some(unexplained) = search(initial, &operations, &mut results, limit, Grouping::ByText)
         else {
             continue;
         };
-        if found.is_undecided {
+        if unexplained.is_undecided {
             // Spend less on the remaining keys. The run fails in any case, but they may show why.
             max_steps /= 4;
         }
-        failures.push(report(&operations, key, &found, &results));
+        failures.push(report(&operations, key, &unexplained, &results));
     }
 
     // Report the earliest violation, preferring certain ones to undecided ones.
-    match failures.into_iter().min_by_key(|(rank, violation)| (violation.is_undecided, *rank)) {
-        Some((_, violation)) => Err(violation),
+    match failures.into_iter().min_by_key(|failure| (failure.violation.is_undecided, failure.rank))
+    {
+        Some(failure) => Err(failure.violation),
         None => Ok(history.iter().filter_map(Operation::result).count()),
     }
 }
@@ -76,7 +87,7 @@ fn split_by_key<M: Model>(
 ) -> BTreeMap<Option<String>, Vec<&Operation<M>>> {
     let mut parts: BTreeMap<Option<String>, Vec<&Operation<M>>> = BTreeMap::new();
     for operation in history {
-        if !matches!(operation.response, Some((_, Outcome::Failed))) {
+        if !matches!(operation.completion, Some(Completion { outcome: Outcome::Failed, .. })) {
             parts.entry(M::key(&operation.call)).or_default().push(operation);
         }
     }
@@ -131,12 +142,12 @@ fn search<M: Model>(
         Transition { next_state: states.number(model), result: results.number(result) }
     };
     let mut attempt = Search::new(&responses, &mut apply);
-    let found = attempt.run(max_steps)?;
+    let unexplained = attempt.run(max_steps)?;
 
     // A violation counts only if the grouped calls have behaved alike. Otherwise, search again
     // without groups.
-    if found.is_undecided || attempt.groups_behave_alike() {
-        return Some(found);
+    if unexplained.is_undecided || attempt.groups_behave_alike() {
+        return Some(unexplained);
     }
     search(initial, operations, results, max_steps, Grouping::Separate)
 }
@@ -207,13 +218,20 @@ fn responses<M: Model>(
     responses
 }
 
-/// Returns the rank of the response, and what is wrong with it.
+/// A response that no order explains.
+struct Failure {
+    /// Its position in real-time order.
+    rank: usize,
+    violation: Violation,
+}
+
+/// Describes a response that the search could not explain.
 fn report<M: Model>(
     operations: &[&Operation<M>],
     key: Option<String>,
     Unexplained { position, possible_results, is_undecided }: &Unexplained,
     results: &Numbering<M::Output>,
-) -> (usize, Violation) {
+) -> Failure {
     let Operation { call, invoked, .. } = operations[*position];
     let (Instant { rank, stamp: at }, output) =
         operations[*position].result().expect("results are sorted first");
@@ -226,7 +244,7 @@ fn report<M: Model>(
              ({at}). Check that result. If it is right, use fewer clients, or retry operations \
              until their outcome is known.{hint}"
         );
-        return (rank, Violation::undecided(message));
+        return Failure { rank, violation: Violation::undecided(message) };
     }
 
     // Name the results that the operation could have had.
@@ -244,12 +262,17 @@ fn report<M: Model>(
     // Show the surrounding operations, and those from which the results seem to come.
     let mut context = surroundings(operations, *position, rank);
     for result in shown.iter().chain([&format!("{output:?}")]) {
-        context.extend(origin(operations, result, rank).filter(|origin| origin != invoked));
+        if let Some(origin) = origin(operations, result, rank)
+            && origin != *invoked
+        {
+            context.insert(origin);
+        }
     }
     for instant in context {
         violation = violation.shown_at(instant.stamp, "");
     }
-    (rank, violation.shown_at(invoked.stamp, "").shown_at(at, "no order explains this"))
+    violation = violation.shown_at(invoked.stamp, "").shown_at(at, "no order explains this");
+    Failure { rank, violation }
 }
 
 /// Returns the last few responses before the one at `position` and `rank`, and the last few

@@ -16,6 +16,7 @@ pub mod value;
 
 pub use program::{Origin, Version};
 
+use crate::changed::UNCHANGED;
 use crate::question::{
     Choice, Question, change_location, describe_change, line_choices, lines_around,
 };
@@ -35,9 +36,6 @@ use table::Table;
 const MAX_FAILED_REPLAYS: usize = 3;
 /// The number of lines to choose from.
 const LINE_CHOICES: usize = 5;
-
-/// The number of the version without any change.
-const UNCHANGED: usize = 0;
 
 /// A kind of question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,7 +191,7 @@ impl StepQuiz {
 
     /// Records what a question was about, so that later ones prefer other topics.
     fn count_topics(&mut self, step: usize, version: usize, label: &str) {
-        let function = self.versions[version - 1].change.function.clone();
+        let function = self.version(version).change.function.clone();
         for topic in [function, self.table.steps[step].kind(), without_numbers(label)] {
             *self.use_counts.entry(topic).or_default() += 1;
         }
@@ -218,7 +216,7 @@ impl StepQuiz {
         }
 
         // Keep the versions that suit this kind of question.
-        pairs.retain(|(_, version)| match self.versions[version - 1].origin {
+        pairs.retain(|(_, version)| match self.version(*version).origin {
             Origin::Deletion => true,
             Origin::Edit => matches!(kind, Kind::OwnCode | Kind::Raft),
             Origin::Reference => kind == Kind::OwnCode,
@@ -230,13 +228,13 @@ impl StepQuiz {
         let mut rng = self.rng.fork();
         let mut ranks = BTreeMap::new();
         for (_, number) in &pairs {
-            ranks.entry(&self.versions[number - 1].change.function).or_insert_with(|| rng.u32(..));
+            ranks.entry(&self.version(*number).change.function).or_insert_with(|| rng.u32(..));
         }
 
         let input_use_counts: Vec<usize> =
             self.table.steps.iter().map(|step| self.times_used(&step.kind())).collect();
         pairs.sort_by_cached_key(|(step, number)| {
-            let Version { change, origin } = &self.versions[number - 1];
+            let Version { change, origin } = self.version(*number);
             let use_count = self.times_used(&change.function) + input_use_counts[*step];
             let is_usual = !unusual_functions.contains(&(*step, change.function.as_str()));
             (use_count, is_usual, *origin != Origin::Reference, ranks[&change.function])
@@ -249,9 +247,14 @@ impl StepQuiz {
         (1..=self.versions.len()).filter(|version| self.table.differs(step, *version)).collect()
     }
 
+    /// Returns the version with this number, which must not be [`UNCHANGED`].
+    fn version(&self, number: usize) -> &Version {
+        &self.versions[number - 1]
+    }
+
     /// Returns the version with this number, or `None` for the unchanged code.
-    fn version(&self, number: usize) -> Option<&Version> {
-        number.checked_sub(1).map(|index| &self.versions[index])
+    fn changed_version(&self, number: usize) -> Option<&Version> {
+        if number == UNCHANGED { None } else { Some(self.version(number)) }
     }
 
     fn times_used(&self, topic: &str) -> usize {
@@ -261,7 +264,7 @@ impl StepQuiz {
     /// Creates a question about a fact that `version` changes.
     fn draft(&mut self, kind: Kind, step: usize, version: usize, shape: Shape) -> Option<Draft> {
         let facts = self.table.facts(step, UNCHANGED)?.clone();
-        let is_reference = self.versions[version - 1].origin == Origin::Reference;
+        let is_reference = self.version(version).origin == Origin::Reference;
         let is_suitable = |alternative: &Alternative| match kind {
             Kind::OwnCode => is_reference || facts[&alternative.label].depends_on_design,
             Kind::Raft => !facts[&alternative.label].depends_on_design,
@@ -279,7 +282,7 @@ impl StepQuiz {
         // The other questions need two facts, so collect the wrong values from all versions.
         let mut versions = self.differing_versions(step);
         if kind == Kind::WhatIf {
-            versions.retain(|version| self.versions[version - 1].origin == Origin::Deletion);
+            versions.retain(|version| self.version(*version).origin == Origin::Deletion);
         }
         let mut alternatives = self.alternatives(step, &facts, versions);
         alternatives.retain(is_suitable);
@@ -350,7 +353,7 @@ impl StepQuiz {
         // Put numbers that are off by one last. They are often impossible, such as a term that does
         // not exist.
         let is_off_by_one = |number: usize| {
-            self.version(number).is_some_and(|version| {
+            self.changed_version(number).is_some_and(|version| {
                 version.origin == Origin::Edit
                     && version.change.mutant.kind == mutants::Kind::OffByOne
             })
@@ -389,7 +392,7 @@ impl StepQuiz {
             }
         }
 
-        let premise = match self.version(correct) {
+        let premise = match self.changed_version(correct) {
             Some(Version { change, .. }) => {
                 let location = change_location(change);
                 format!("Suppose that the whole statement that starts at {location} is deleted. ")
@@ -422,7 +425,7 @@ impl StepQuiz {
 
     /// Says where a wrong value comes from, as the rest of a sentence about a choice.
     fn explain(&self, Alternative { label, version, .. }: &Alternative) -> String {
-        let origin = match self.version(*version) {
+        let origin = match self.changed_version(*version) {
             None => "the unchanged code".to_owned(),
             Some(Version { change, origin: Origin::Reference }) => {
                 format!("the reference solution's version of {}", change.function)
@@ -448,7 +451,7 @@ impl StepQuiz {
 
         // The wrong choices are deletions that leave the fact unchanged.
         let is_harmless = |number: &usize| {
-            self.versions[number - 1].origin == Origin::Deletion
+            self.version(*number).origin == Origin::Deletion
                 && self
                     .table
                     .facts(step, *number)
@@ -458,14 +461,14 @@ impl StepQuiz {
         self.rng.shuffle(&mut versions);
 
         // The best wrong choices also matter in this step, or are at least in the same function.
-        let function = &self.versions[correct - 1].change.function;
+        let function = &self.version(correct).change.function;
         let is_in_other_function =
-            |number: usize| self.versions[number - 1].change.function != *function;
+            |number: usize| self.version(number).change.function != *function;
         versions.sort_by_key(|number| {
             (!self.table.differs(step, *number), is_in_other_function(*number))
         });
 
-        let change_of = |number: &usize| &self.versions[number - 1].change;
+        let change_of = |number: &usize| &self.version(*number).change;
         let mut versions = lines_around(correct, position, LINE_CHOICES, &versions, change_of)?;
         let (choices, index) = line_choices(
             change_of(&correct),
@@ -487,8 +490,7 @@ impl StepQuiz {
     /// Returns a question without text and choices that shows this step, and refers to the code of
     /// these versions.
     fn blank_question(&self, step: usize, correct: usize, versions: &[usize]) -> Question {
-        let changes: Vec<_> =
-            versions.iter().map(|number| &self.versions[number - 1].change).collect();
+        let changes: Vec<_> = versions.iter().map(|number| &self.version(*number).change).collect();
         let lines: BTreeSet<String> =
             changes.iter().map(|change| change_location(change)).collect();
         let source = changes.first().and_then(|change| self.further_reading(change));
@@ -520,6 +522,7 @@ impl StepQuiz {
     fn is_repeatable(&self, step: usize, versions: &[usize]) -> Result<bool, CliError> {
         let shown_step = &self.table.steps[step];
         let replayed = (self.replay)(versions, shown_step.number)?;
+        // The replayed table has only this step, at position 0.
         let is_same =
             |version: &usize| replayed.facts(0, *version) == self.table.facts(step, *version);
         Ok(replayed.steps == std::slice::from_ref(shown_step)

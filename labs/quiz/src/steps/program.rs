@@ -1,6 +1,7 @@
 //! Builds the program in `raft/quiz` with many versions of the student's functions, and runs it.
 
 use super::table::Table;
+use crate::changed::UNCHANGED;
 use crate::question::deletions;
 use anyhow::Context;
 use fastrand::Rng;
@@ -102,7 +103,7 @@ impl StepProgram {
     /// number.
     pub(super) fn run(&self, versions: &[usize], step: Option<usize>) -> Result<Table, CliError> {
         let mut table = Table::default();
-        let mut remaining: Vec<usize> = [0].iter().chain(versions).copied().collect();
+        let mut remaining: Vec<usize> = [UNCHANGED].iter().chain(versions).copied().collect();
         while !remaining.is_empty() {
             let (output, failure) = self.output(&remaining, step)?;
             table.read(&output);
@@ -110,7 +111,7 @@ impl StepProgram {
             // One of these versions must have started, and the unchanged code must work.
             let last_index =
                 remaining.iter().position(|version| Some(*version) == table.last_started);
-            let has_baseline = table.outcome(0, 0).is_some();
+            let has_baseline = table.outcome(0, UNCHANGED).is_some();
             match last_index {
                 // If a version has crashed the program, continue with the next one.
                 Some(index) if has_baseline => remaining.drain(..=index),

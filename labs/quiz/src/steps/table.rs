@@ -3,6 +3,7 @@
 
 use super::facts::{self, Facts};
 use super::value::Value;
+use crate::changed::UNCHANGED;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
@@ -96,7 +97,7 @@ impl Table {
     /// code.
     pub fn differs(&self, step: usize, version: usize) -> bool {
         // Equal outcomes have the same ID, so they are the same entry of the map.
-        match (self.outcome(step, 0), self.outcome(step, version)) {
+        match (self.outcome(step, UNCHANGED), self.outcome(step, version)) {
             (Some(original), Some(other)) => !std::ptr::eq(original, other),
             _ => false,
         }

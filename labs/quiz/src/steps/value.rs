@@ -176,14 +176,14 @@ fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
             *rest = after.trim_start();
             return Some(Value::Group { name, bracket, items });
         }
-        let first = parse_value(rest, depth + 1)?;
-        items.push(match rest.strip_prefix(':') {
-            Some(after) => {
-                *rest = after;
-                (Some(first.to_string()), parse_value(rest, depth + 1)?)
-            }
-            None => (None, first),
-        });
+        let key_or_value = parse_value(rest, depth + 1)?;
+        if let Some(after_colon) = rest.strip_prefix(':') {
+            *rest = after_colon;
+            let value = parse_value(rest, depth + 1)?;
+            items.push((Some(key_or_value.to_string()), value));
+        } else {
+            items.push((None, key_or_value));
+        }
         *rest = rest.strip_prefix(',').unwrap_or(rest);
     }
 }

@@ -270,11 +270,12 @@ fn check_scenarios(
 
     // Otherwise, the last solved part must pass, and the next one must fail. Earlier parts passed
     // while the last consisted of stubs, so they never call it and need not run again.
-    let (scenarios, runs) = all_pass(program, std::slice::from_ref(last), unsolved_parts, seeds)?;
-    let next = match unsolved_parts.first() {
+    let PassCounts { scenarios, runs } =
+        all_pass(program, std::slice::from_ref(last), unsolved_parts, seeds)?;
+    let next_summary = match unsolved_parts.first() {
         Some(part) => {
-            let tree = format!("the solution up to {}", last.lab);
-            let count = all_fail_in_one_line(program, &tree, unsolved_parts, part)?;
+            let contents = format!("the solution up to {}", last.lab);
+            let count = all_fail_in_one_line(program, &contents, unsolved_parts, part)?;
             format!(
                 "; all {count} scenarios in {} fail, even if its functions do nothing",
                 part.lab
@@ -282,7 +283,7 @@ fn check_scenarios(
         }
         None => String::new(),
     };
-    Ok(format!("{} solved: {scenarios} scenarios pass in {runs} runs{next}", last.lab))
+    Ok(format!("{} solved: {scenarios} scenarios pass in {runs} runs{next_summary}", last.lab))
 }
 
 /// Fails if a part's functions earn points without doing anything.
@@ -308,10 +309,10 @@ fn check_no_free_points(
 }
 
 /// Fails unless every scored scenario in the part fails with a one-line message. Returns the number
-/// of scored scenarios.
+/// of scored scenarios. `contents` says in the error what the starter contains.
 fn all_fail_in_one_line(
     program: &Program,
-    tree: &str,
+    contents: &str,
     unsolved_parts: &[Part],
     part: &Part,
 ) -> Result<usize, CliError> {
@@ -324,8 +325,8 @@ fn all_fail_in_one_line(
         if line.verdict == RunVerdict::Pass || !is_one_line {
             let result = if line.verdict == RunVerdict::Pass { "it passes" } else { report };
             return Err(CliError::failed(format!(
-                "with {tree} only, {} must fail with the line `not implemented: …`, but its result \
-                 is:\n\n{result}",
+                "with {contents} only, {} must fail with the line `not implemented: …`, but its \
+                 result is:\n\n{result}",
                 line.scenario
             )));
         }
@@ -333,13 +334,19 @@ fn all_fail_in_one_line(
     Ok(lines.len())
 }
 
-/// Fails unless every scenario in the solved parts passes. Returns the scenario and run counts.
+/// How many scenarios have passed, and in how many runs.
+struct PassCounts {
+    scenarios: usize,
+    runs: usize,
+}
+
+/// Fails unless every scenario in the solved parts passes.
 fn all_pass(
     program: &Program,
     solved_parts: &[Part],
     unsolved_parts: &[Part],
     seeds: u64,
-) -> Result<(usize, usize), CliError> {
+) -> Result<PassCounts, CliError> {
     let is_solved = |lab: &str| solved_parts.iter().any(|part| part.lab == lab);
     let lines = program
         .run(unsolved_parts, UnsolvedVariant::Stubs, seeds, |scenario| is_solved(&scenario.part))?;
@@ -353,5 +360,5 @@ fn all_pass(
         )));
     }
     let scenarios: BTreeSet<&str> = lines.iter().map(|line| line.scenario.as_str()).collect();
-    Ok((scenarios.len(), lines.len()))
+    Ok(PassCounts { scenarios: scenarios.len(), runs: lines.len() })
 }

@@ -4,7 +4,7 @@
 
 use super::program::Program;
 use super::tree::Tree;
-use super::{all_fail_in_one_line, all_pass, check_compiles, check_leaks, report};
+use super::{PassCounts, all_fail_in_one_line, all_pass, check_compiles, check_leaks, report};
 use crate::open::SERVER;
 use crate::{Handout, Style};
 use labs::error::CliError;
@@ -21,8 +21,8 @@ pub(super) fn check(
 ) -> Result<(), CliError> {
     let handout = Handout { style: Style::Open, ..Handout::default() };
     report(|| {
-        let files = check_leaks(course, &handout)?.len();
-        Ok(format!("open starter: no solution or mutant code found in {files} files"))
+        let file_count = check_leaks(course, &handout)?.len();
+        Ok(format!("open starter: no solution or mutant code found in {file_count} files"))
     })?;
     report(|| {
         tree.write(&handout)?;
@@ -55,7 +55,7 @@ fn check_complete_core_passes(
     solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&course_files).into_bytes());
     files::write(&solution, &tree.workspace().root)?;
 
-    let (scenarios, runs) = all_pass(&Program::build(tree)?, &list.parts, &[], seeds)?;
+    let PassCounts { scenarios, runs } = all_pass(&Program::build(tree)?, &list.parts, &[], seeds)?;
     Ok(format!("a single-file core: {scenarios} scenarios across all parts pass in {runs} runs"))
 }
 
@@ -65,16 +65,14 @@ fn merge_into_one_file(course: &Files) -> String {
     let server = read_text(&format!("{CORE_DIR}{SERVER}.rs")).unwrap_or_default();
     let mut file = String::new();
     for line in server.lines().filter(|line| !line.starts_with("#[path = ")) {
-        let module = line.strip_prefix("mod ").and_then(|rest| rest.strip_suffix(';'));
-        let contents = module.and_then(|name| {
-            let paths = [format!("{CORE_DIR}{name}.rs"), format!("{CORE_DIR}{SERVER}/{name}.rs")];
-            paths.iter().find_map(|path| read_text(path))
-        });
-        match (module, contents) {
-            (Some(name), Some(contents)) => {
-                file.push_str(&format!("mod {name} {{\n{contents}}}\n"))
-            }
-            _ => file.push_str(&format!("{line}\n")),
+        // Replace the declaration `mod NAME;` with the module's contents.
+        if let Some(name) = line.strip_prefix("mod ").and_then(|rest| rest.strip_suffix(';'))
+            && let Some(contents) = read_text(&format!("{CORE_DIR}{name}.rs"))
+                .or_else(|| read_text(&format!("{CORE_DIR}{SERVER}/{name}.rs")))
+        {
+            file.push_str(&format!("mod {name} {{\n{contents}}}\n"));
+        } else {
+            file.push_str(&format!("{line}\n"));
         }
     }
     file

@@ -36,7 +36,9 @@ pub(super) enum UnsolvedVariant {
 
 /// The built program: one suite for each package with scenarios.
 #[derive(Debug)]
-pub(super) struct Program(Vec<Suite>);
+pub(super) struct Program {
+    suites: Vec<Suite>,
+}
 
 /// Returns the region's body in this program.
 pub(super) fn body(region: &Region, solution: &str) -> String {
@@ -47,8 +49,8 @@ pub(super) fn body(region: &Region, solution: &str) -> String {
     };
     let lab = &region.lab;
     let stub = regions::stub(region);
-    // The environment is only read once, because some of these functions are called a million times
-    // per second.
+    // `CHOICE` is 1 for the stub, 2 for doing nothing, and 3 for the solution. The environment is
+    // only read once, because some of these functions are called a million times per second.
     format!(
         r#"{{
     static CHOICE: std::sync::LazyLock<u8> = std::sync::LazyLock::new(|| {{
@@ -70,12 +72,12 @@ impl Program {
 
     /// Builds the tests of lab 2 in a Python starter, with the setting that Cargo would give them.
     pub(super) fn build_for_python(tree: &Tree<'_>) -> Result<Program, CliError> {
-        let Program(suites) =
+        let Program { suites } =
             Program::build_with(tree, tree.workspace().build_command_for(["raft"]))?;
         let command = crate::python::command();
         let with_core =
             |suite: &Suite| suite.with_variable(scenario::external::COMMAND_VAR, &command);
-        Ok(Program(suites.iter().map(with_core).collect()))
+        Ok(Program { suites: suites.iter().map(with_core).collect() })
     }
 
     fn build_with(tree: &Tree<'_>, command: std::process::Command) -> Result<Program, CliError> {
@@ -88,8 +90,8 @@ impl Program {
                 "cannot build the test program for all parts:\n{stderr}"
             )));
         }
-        run::list_suites(tree.workspace().binaries(&String::from_utf8_lossy(&output.stdout)))
-            .map(Program)
+        let binaries = tree.workspace().binaries(&String::from_utf8_lossy(&output.stdout));
+        Ok(Program { suites: run::list_suites(binaries)? })
     }
 
     /// Runs the selected scenarios with the functions of the `unsolved` parts in this mode.
@@ -103,7 +105,7 @@ impl Program {
         let variable = if mode == UnsolvedVariant::Stubs { STUBS_VAR } else { DO_NOTHING_VAR };
         let parts: Vec<&str> = unsolved.iter().map(|part| part.lab.as_str()).collect();
         let mut results = Vec::new();
-        for Suite { binary, scenarios } in &self.0 {
+        for Suite { binary, scenarios } in &self.suites {
             let selected = scenarios.iter().filter(|scenario| is_selected(scenario));
             let names: Vec<String> = selected.map(|scenario| scenario.name.clone()).collect();
             if names.is_empty() {

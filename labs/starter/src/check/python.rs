@@ -2,7 +2,7 @@
 
 use super::program::Program;
 use super::tree::Tree;
-use super::{all_fail_in_one_line, all_pass, check_leaks, report};
+use super::{PassCounts, all_fail_in_one_line, all_pass, check_leaks, report};
 use crate::{Handout, Style, python};
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -17,8 +17,8 @@ pub(super) fn check(
 ) -> Result<(), CliError> {
     let handout = Handout { style: Style::Python, ..Handout::default() };
     report(|| {
-        let files = check_leaks(course, &handout)?.len();
-        Ok(format!("Python starter: no solution or mutant code found in {files} files"))
+        let file_count = check_leaks(course, &handout)?.len();
+        Ok(format!("Python starter: no solution or mutant code found in {file_count} files"))
     })?;
     tree.write(&handout)?;
     let program = Program::build_for_python(tree)?;
@@ -33,7 +33,8 @@ pub(super) fn check(
             let source = python::with_stubs(&solution, &solved)?.into_bytes();
             files::write(&Files::from([(PYTHON_CORE.to_owned(), source)]), &tree.workspace().root)?;
 
-            let (scenarios, runs) = all_pass(&program, std::slice::from_ref(&part), &[], seeds)?;
+            let PassCounts { scenarios, runs } =
+                all_pass(&program, std::slice::from_ref(&part), &[], seeds)?;
             Ok(format!(
                 "{}: its stubs fail {stub_failures} scored scenarios, and its solution passes all \
                  {scenarios} in {runs} runs",

@@ -81,12 +81,17 @@ impl fmt::Display for DateError {
 /// The words of a text, by their meaning.
 #[derive(Default)]
 struct Fields<'a> {
+    /// The order of day and month in a numeric date that does not show it.
     order: Option<Order>,
+    /// A date that is written as three numbers.
     date: Option<Date>,
     /// The day and the year next to the name of a month.
     numbers: Vec<i16>,
+    /// An index into [`MONTHS`].
     month: Option<usize>,
+    /// An index into [`WEEKDAYS`].
     weekday: Option<usize>,
+    /// The time of day as written, without `am` or `pm`.
     clock: Option<&'a str>,
     is_afternoon: Option<bool>,
     offset: Option<Offset>,
@@ -185,14 +190,17 @@ fn date(year: i16, month: i16, day: i16) -> Result<Date, DateError> {
 /// Parses `+02:00`, `-0700` or `+2`.
 fn offset(word: &str) -> Option<Offset> {
     let (sign, digits) = word.split_at_checked(1)?;
-    let (hours, minutes) =
-        digits.split_once(':').or_else(|| digits.split_at_checked(2)).unwrap_or((digits, ""));
-    let minutes = if minutes.is_empty() {
-        0
-    } else {
-        minutes.parse::<u8>().ok().filter(|minutes| *minutes < 60)?
+    let (hours, minutes) = match digits.split_once(':') {
+        Some(hours_and_minutes) => hours_and_minutes,
+        // Without a colon, the first two digits are the hours.
+        None => digits.split_at_checked(2).unwrap_or((digits, "")),
     };
-    let seconds = 3_600 * i32::from(hours.parse::<u8>().ok()?) + 60 * i32::from(minutes);
+    let hours: u8 = hours.parse().ok()?;
+    let minutes: u8 = if minutes.is_empty() { 0 } else { minutes.parse().ok()? };
+    if minutes >= 60 {
+        return None;
+    }
+    let seconds = 3_600 * i32::from(hours) + 60 * i32::from(minutes);
     Offset::from_seconds(if sign == "-" { -seconds } else { seconds }).ok()
 }
 

@@ -58,9 +58,10 @@ impl Rubric {
 /// The kind of file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
-    /// A setting without effect is an error.
+    /// The course file. A setting without effect is an error.
     Course,
-    /// It is only a warning, because earlier releases accepted it.
+    /// `rubric.toml`. A setting without effect is only a warning, because earlier releases
+    /// accepted it.
     Rubric,
 }
 
@@ -114,8 +115,8 @@ impl<'a> Reader<'a> {
     }
 
     fn read_settings(&mut self, table: &Table, source: Source) -> ParseResult<()> {
-        // Entries from an earlier file have no position in this one. Report errors about them at
-        // the setting that can cause these.
+        // Entries of `[points]` from an earlier file have no position in this one. Point errors
+        // about them at this file's `points` or `dropped`, the only settings that can cause any.
         for entry in self.points.values_mut() {
             entry.span = table.get("points").or(table.get("dropped")).and_then(Item::span);
         }
@@ -334,7 +335,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Returns the entries of a table. A setting that was appended to the file ends up among them.
+/// Returns the entries of a table. Rejects the names of settings and misplaced limits, which TOML
+/// puts into the last table when somebody appends them to the file.
 fn entries<'a>(
     item: &'a Item,
     table: &str,
@@ -368,6 +370,7 @@ fn why_ineffective(rubric: &Rubric, key: &str) -> Option<&'static str> {
             "without a penalty, because late work costs nothing. Add a rule such as `late = \"10% \
              a day\"` or `late = \"not accepted\"`",
         ),
+        // This also applies if `late-days` is not set, because `None` is less than any number.
         "late-days-per-deadline" if rubric.late_days <= rubric.late_days_per_deadline => {
             Some("unless `late-days` is larger. Set that too, or remove this line")
         }

@@ -25,7 +25,7 @@ pub struct SecretTest {
     /// The contents of its file.
     pub text: String,
     /// The folder of the test program that runs it.
-    program: &'static str,
+    program_dir: &'static str,
 }
 
 /// Reads the secret tests of the workspace at `root`, ordered by name.
@@ -89,8 +89,8 @@ fn read(
         rules: Vec::new(),
         seeded: !is_script,
     };
-    let program = if is_raft { "raft/tests/labs" } else { "kvserver/tests/labs" };
-    Ok(SecretTest { listed, file, text, program })
+    let program_dir = if is_raft { "raft/tests/labs" } else { "kvserver/tests/labs" };
+    Ok(SecretTest { listed, file, text, program_dir })
 }
 
 /// Returns the first paragraph of the comment at the top.
@@ -109,11 +109,12 @@ pub fn program_files(tests: &[SecretTest]) -> Files {
     let mut by_program: BTreeMap<&str, Vec<&SecretTest>> = BTreeMap::new();
     let mut files = Files::new();
     for test in tests {
-        by_program.entry(test.program).or_default().push(test);
-        files.insert(format!("{}/secret/{}", test.program, test.file), test.text.clone().into());
+        by_program.entry(test.program_dir).or_default().push(test);
+        files
+            .insert(format!("{}/secret/{}", test.program_dir, test.file), test.text.clone().into());
     }
-    for (program, tests) in by_program {
-        files.insert(format!("{program}/secret.rs"), module(&tests).into_bytes());
+    for (program_dir, tests) in by_program {
+        files.insert(format!("{program_dir}/secret.rs"), module(&tests).into_bytes());
     }
     files
 }
@@ -122,15 +123,16 @@ pub fn program_files(tests: &[SecretTest]) -> Files {
 fn module(tests: &[&SecretTest]) -> String {
     let mut modules = String::new();
     let mut scenarios = String::new();
-    for SecretTest { listed, file, program, .. } in tests {
+    for SecretTest { listed, file, program_dir, .. } in tests {
         let Listed { name, part, sentence, source, points, seeded, .. } = listed;
+        // A scenario has seeds and is a Rust module. A script has none, and is included as text.
         let run = if *seeded {
             modules += &format!("mod {name};\n");
             format!("|seed| {name}::run({name:?}, seed)")
         } else {
             format!(
-                "|_| crate::script::play({name:?}, {source:?}, Some(\"{program}/secret/{file}\"), \
-                 include_str!(\"secret/{file}\"))"
+                "|_| crate::script::play({name:?}, {source:?}, \
+                 Some(\"{program_dir}/secret/{file}\"), include_str!(\"secret/{file}\"))"
             )
         };
         scenarios += &format!(

@@ -10,7 +10,12 @@ use labs::suggest;
 use std::ops::Range;
 use toml_edit::{Document, Item};
 
-/// A position in the text.
+/// The largest value in `[points]`.
+const MAX_POINTS: f64 = 100_000.0;
+/// The longest grace period: a week.
+const MAX_GRACE: SignedDuration = SignedDuration::from_hours(24 * 7);
+
+/// A byte range in the text, if it is known.
 pub(super) type Span = Option<Range<usize>>;
 
 /// An error, with its position in the text.
@@ -77,7 +82,7 @@ pub(super) fn parse_points(item: &Item, name: &str) -> ParseResult<f64> {
         .as_float()
         .or_else(|| item.as_integer().map(|number| number as f64))
         .or_else(|| item.as_str()?.trim().parse().ok());
-    number.filter(|points| (0.0..=100_000.0).contains(points)).ok_or_else(|| {
+    number.filter(|points| (0.0..=MAX_POINTS).contains(points)).ok_or_else(|| {
         invalid_value(item, &format!("expected a number of points, for example `{name} = 10`"))
     })
 }
@@ -138,7 +143,7 @@ pub(super) fn parse_count(item: &Item, setting: &str, example: u64) -> ParseResu
     number.ok_or_else(|| invalid_value(item, &expected))
 }
 
-/// Parses a percentage, for example `50%`.
+/// Parses a percentage, and returns it as a fraction: 0.5 for `50%`.
 pub(super) fn parse_percentage(item: &Item) -> ParseResult<f64> {
     let percent = item.as_str().and_then(parse_percent);
     let expected = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or \
@@ -166,6 +171,7 @@ pub(super) fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Ti
     match dates::parse(&text, &zone) {
         Ok(ParsedDate::Exact(time)) => Ok(time),
         Ok(ParsedDate::Local(time)) => {
+            // Add the note only as the first one, so that it is not repeated for each deadline.
             if rubric.zone.is_none() && rubric.notes.is_empty() {
                 let name = zone.iana_name().unwrap_or("Europe/Berlin");
                 rubric.notes.push(format!(
@@ -184,9 +190,7 @@ pub(super) fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Ti
 
 pub(super) fn parse_grace(item: &Item) -> ParseResult<SignedDuration> {
     let grace = item.as_str().and_then(|text| text.trim().to_lowercase().parse().ok());
-    let grace = grace.filter(|grace| {
-        (SignedDuration::ZERO..=SignedDuration::from_hours(24 * 7)).contains(grace)
-    });
+    let grace = grace.filter(|grace| (SignedDuration::ZERO..=MAX_GRACE).contains(grace));
     grace.ok_or_else(|| {
         invalid_value(item, "expected minutes or hours, for example `grace = \"15 minutes\"`")
     })
