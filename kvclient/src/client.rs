@@ -18,7 +18,8 @@ pub struct KvClient {
     clerk: Clerk,
     client_id: u32,
     last_op: u64,
-    ready: bool,
+    /// Whether a server has reported that it is ready. The first operation waits for that.
+    has_found_server: bool,
 }
 
 impl KvClient {
@@ -46,7 +47,7 @@ impl KvClient {
         let servers = servers.into_iter().map(remote).collect();
         let clerk = Clerk::new(host.clone(), servers, timeouts);
         clerk.begin(client_id);
-        KvClient { host, clerk, client_id, last_op, ready: false }
+        KvClient { host, clerk, client_id, last_op, has_found_server: false }
     }
 
     /// Returns the value of a key, or an empty string if the key does not exist.
@@ -135,9 +136,9 @@ impl KvClient {
         let request = Request { op, call };
         request.check_size()?;
 
-        if !self.ready {
+        if !self.has_found_server {
             self.clerk.await_ready().await?;
-            self.ready = true;
+            self.has_found_server = true;
         }
 
         self.last_op += 1;

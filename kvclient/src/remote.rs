@@ -13,7 +13,7 @@ use crate::protocol::{
 };
 use futures::future::{Either, select};
 use labrpc::schema::{Event, KvKind, Node, Stamp};
-use labrpc::{Host, incoming, refuse, reply_with_stamp};
+use labrpc::{Host, Incoming, incoming, refuse, reply_with_stamp};
 use std::future::Future;
 use std::io::ErrorKind;
 use std::pin::pin;
@@ -25,9 +25,13 @@ use tarpc::context::Context;
 #[allow(deprecated, reason = "former names")]
 pub use crate::deprecated::Recorded;
 
-/// Returns the output of `future`, or `None` if it is not ready by the deadline `at`.
-pub async fn until<T>(host: &dyn Host, at: Duration, future: impl Future<Output = T>) -> Option<T> {
-    match select(pin!(future), host.sleep_until(at)).await {
+/// Returns the output of `future`, or `None` if it is not ready by `deadline`.
+pub async fn until<T>(
+    host: &dyn Host,
+    deadline: Duration,
+    future: impl Future<Output = T>,
+) -> Option<T> {
+    match select(pin!(future), host.sleep_until(deadline)).await {
         Either::Left((value, _)) => Some(value),
         Either::Right(_) => None,
     }
@@ -52,52 +56,56 @@ impl Remote {
         self.to
     }
 
-    /// Sends a client's request and waits for the response until the deadline `at`. `None` means
+    /// Sends a client's request and waits for the response until `deadline`. `None` means
     /// that no response arrived, so the outcome is unknown.
-    pub async fn request(&self, request: &Request, at: Duration) -> Option<Response> {
+    pub async fn request(&self, request: &Request, deadline: Duration) -> Option<Response> {
         let rpc = KvRpcRequest::Request { request: request.clone() };
-        match self.recorded(request.op, KvKind::Request, KvKind::Reply, rpc, at).await? {
+        let call = self.call_and_record(request.op, KvKind::Request, KvKind::Reply, rpc, deadline);
+        match call.await? {
             KvRpcResponse::Request(response) => Some(response),
             _ => None,
         }
     }
 
-    /// Forwards a client's request and waits for the response until the deadline `at`.
-    pub async fn forward(&self, request: &Request, at: Duration) -> Option<Response> {
+    /// Forwards a client's request and waits for the response until `deadline`.
+    pub async fn forward(&self, request: &Request, deadline: Duration) -> Option<Response> {
         let rpc = KvRpcRequest::Forward { request: request.clone() };
-        match self.recorded(request.op, KvKind::Forward, KvKind::ForwardReply, rpc, at).await? {
+        let op = request.op;
+        let call = self.call_and_record(op, KvKind::Forward, KvKind::ForwardReply, rpc, deadline);
+        match call.await? {
             KvRpcResponse::Forward(response) => Some(response),
             _ => None,
         }
     }
 
-    /// Makes a call, and records it as `kind` and its response as `answer`.
-    async fn recorded(
+    /// Makes a call, and records the request as `kind` and the response as `response_kind`.
+    async fn call_and_record(
         &self,
         op: Op,
         kind: KvKind,
-        answer: KvKind,
+        response_kind: KvKind,
         rpc: KvRpcRequest,
-        at: Duration,
+        deadline: Duration,
     ) -> Option<KvRpcResponse> {
         let recorder = self.host.recorder();
         let stamp = recorder.record(Event::KvSend { kind, to: self.to.into(), op }, None, None);
         // Send no stamp without a trace: the receiver would name a cause that is recorded nowhere.
         let stamp = if recorder.is_enabled() { Some(stamp) } else { None };
-        let (cause, response) = self.call(stamp, rpc, at).await?;
-        recorder.record(Event::KvRecv { kind: answer, from: self.to.into(), op }, None, cause);
+        let (cause, response) = self.call(stamp, rpc, deadline).await?;
+        let event = Event::KvRecv { kind: response_kind, from: self.to.into(), op };
+        recorder.record(event, None, cause);
         Some(response)
     }
 
     /// Notifies the server that `me` has just started. Returns whether the server responded.
-    pub async fn announce(&self, me: Server, at: Duration) -> bool {
+    pub async fn announce(&self, me: Server, deadline: Duration) -> bool {
         let rpc = KvRpcRequest::ServerJoin { server: me };
-        self.call(self.host.recorder().last(), rpc, at).await.is_some()
+        self.call(self.host.recorder().last(), rpc, deadline).await.is_some()
     }
 
     /// Requests the server's status. The response includes the stamp of the server's last record.
-    pub async fn status(&self, at: Duration) -> Option<(Status, Option<Stamp>)> {
-        match self.call(self.host.recorder().last(), KvRpcRequest::Status {}, at).await? {
+    pub async fn status(&self, deadline: Duration) -> Option<(Status, Option<Stamp>)> {
+        match self.call(self.host.recorder().last(), KvRpcRequest::Status {}, deadline).await? {
             (stamp, KvRpcResponse::Status(status)) => Some((status, stamp)),
             _ => None,
         }
@@ -107,9 +115,9 @@ impl Remote {
         &self,
         stamp: Option<Stamp>,
         rpc: KvRpcRequest,
-        at: Duration,
+        deadline: Duration,
     ) -> Option<(Option<Stamp>, KvRpcResponse)> {
-        until(&*self.host, at, self.end.call_stamped(stamp, rpc)).await?.ok()
+        until(&*self.host, deadline, self.end.call_stamped(stamp, rpc)).await?.ok()
     }
 }
 
@@ -140,51 +148,48 @@ impl<H: Handlers> KvService<H> {
         KvService { host, handlers }
     }
 
-    /// Records the arrival of the current call. Returns its sender.
-    fn received(&self, kind: KvKind, op: Op) -> Option<Node> {
-        let incoming = incoming()?;
-        let from = incoming.from;
-        self.host.recorder().record(Event::KvRecv { kind, from, op }, None, incoming.stamp);
-        Some(from)
+    /// Records the arrival of a call.
+    fn record_request(&self, kind: KvKind, call: Incoming, op: Op) {
+        self.host.recorder().record(Event::KvRecv { kind, from: call.from, op }, None, call.stamp);
     }
 
     /// Records that the response is being sent, and attaches the record's stamp to it.
-    fn answers(&self, kind: KvKind, to: Node, op: Op) {
+    fn record_response(&self, kind: KvKind, to: Node, op: Op) {
         reply_with_stamp(self.host.recorder().record(Event::KvSend { kind, to, op }, None, None));
     }
 }
 
-/// Rejects a request that is too large to fit in a server-to-server message. Student code never
-/// receives it.
-async fn check_size(request: &Request) {
-    if let Err(error) = request.check_size() {
-        refuse(ErrorKind::InvalidInput, error.to_string()).await
-    }
-}
-
-/// Rejects a call that the sender is not allowed to make.
-async fn not_allowed() -> Response {
-    refuse(ErrorKind::PermissionDenied, "only servers may forward requests".to_owned()).await
-}
-
+// `refuse` ends the handler and sends the caller an error in place of a response. Student code
+// therefore never receives a request that is too large to fit in a server-to-server message.
 impl<H: Handlers> KvRpc for KvService<H> {
     async fn request(self, _: Context, request: Request) -> Response {
-        check_size(&request).await;
+        if let Err(error) = request.check_size() {
+            return refuse(ErrorKind::InvalidInput, error.to_string()).await;
+        }
+        let Some(call) = incoming() else {
+            return refuse(ErrorKind::PermissionDenied, "the sender is unknown".to_owned()).await;
+        };
+
         let op = request.op;
-        let Some(from) = self.received(KvKind::Request, op) else { return not_allowed().await };
+        self.record_request(KvKind::Request, call, op);
         let response = self.handlers.request(request).await;
-        self.answers(KvKind::Reply, from, op);
+        self.record_response(KvKind::Reply, call.from, op);
         response
     }
 
     async fn forward(self, _: Context, request: Request) -> Response {
-        check_size(&request).await;
+        if let Err(error) = request.check_size() {
+            return refuse(ErrorKind::InvalidInput, error.to_string()).await;
+        }
+        let Some(call @ Incoming { from: Node::Server(server), .. }) = incoming() else {
+            let reason = "only servers may forward requests".to_owned();
+            return refuse(ErrorKind::PermissionDenied, reason).await;
+        };
+
         let op = request.op;
-        let from = incoming().and_then(|incoming| incoming.from.server());
-        let Some(server) = from else { return not_allowed().await };
-        self.received(KvKind::Forward, op);
+        self.record_request(KvKind::Forward, call, op);
         let response = self.handlers.forward(server, request).await;
-        self.answers(KvKind::ForwardReply, server.into(), op);
+        self.record_response(KvKind::ForwardReply, server.into(), op);
         response
     }
 

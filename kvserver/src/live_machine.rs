@@ -26,8 +26,8 @@ pub(crate) trait ShardedState {
     /// Executes a log entry if it contains a command. Returns whether it did.
     fn execute_command(&self, index: Index, entry: &[u8]) -> bool;
 
-    /// Returns a snapshot and its index. It is restored once, so that the judge sees what it
-    /// contains.
+    /// Returns a snapshot and its index. Also loads the snapshot into a scratch group and records
+    /// that group's shards, so that the judge sees what the snapshot contains.
     fn save(&self) -> (Index, Vec<u8>);
 
     /// Replaces the state with the snapshot that has this index.
@@ -65,8 +65,8 @@ impl DerefMut for LiveMachine {
     }
 }
 
-/// Solutions may encode the field directly. The bound is written this way so that it may be false:
-/// a solution need not derive `Serialize`.
+/// Solutions may encode `service.machine` directly. A solution's `Machine` need not be `Serialize`,
+/// and `for<'a>` makes the compiler accept the bound even if it is false.
 impl Serialize for LiveMachine
 where
     for<'a> Machine: Serialize,

@@ -80,7 +80,8 @@ impl Service {
         self
     }
 
-    /// Processes a delivery. Returns true if it was a command, which means that the log has grown.
+    /// Processes a delivery. Returns true if it executed a request or a shard command, after which
+    /// a snapshot may be due.
     pub(crate) fn deliver(&mut self, delivery: Delivery, recorder: &Recorder) -> bool {
         match delivery {
             Delivery::Command { index, term, command } => {

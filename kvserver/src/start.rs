@@ -142,9 +142,9 @@ impl KvServer {
 
         let deliver_to = server.clone();
         let deliver = Box::new(move |delivery| {
-            let has_grown =
+            let has_executed =
                 deliver_to.service.borrow_mut().deliver(delivery, deliver_to.host.recorder());
-            if has_grown && deliver_to.limits.log_bytes.is_some() {
+            if has_executed && deliver_to.limits.log_bytes.is_some() {
                 deliver_to.trim_log();
             }
         });
@@ -212,8 +212,8 @@ impl KvServer {
     /// Records that a request forwarded by another server arrived.
     pub(crate) fn forward_received(&self, request: &Request, from: Server) {
         let op = request.op;
-        let get = request.call.is_get();
-        self.record(if get {
+        let is_read = request.call.is_get();
+        self.record(if is_read {
             Event::GetFwdRecvd { op, from }
         } else {
             Event::PutFwdRecvd { op, from }
@@ -233,13 +233,13 @@ impl KvServer {
     /// Records the response to a request and returns it.
     pub(crate) fn answers(&self, request: &Request, response: Response) -> Response {
         let op = request.op;
-        let get = request.call.is_get();
+        let is_read = request.call.is_get();
         let outcome = match &response {
             Response::Done(outcome) => outcome.clone(),
             Response::Refused { taken: true, .. } => KvOutcome::Unknown {},
             Response::Refused { taken: false, .. } => KvOutcome::Failed {},
         };
-        self.record(if get {
+        self.record(if is_read {
             Event::GetResult { op, outcome }
         } else {
             Event::PutResult { op, outcome }

@@ -119,9 +119,9 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
         return Err(panics.swap_remove(tolerated_panics));
     }
 
-    let mut steps: Vec<(u64, Step)> = steps.into_values().collect();
-    steps.sort_by_key(|(rank, _)| *rank);
-    Ok(steps.into_iter().take(MAX_STEPS).map(|(_, step)| step).collect())
+    let mut steps: Vec<RankedStep> = steps.into_values().collect();
+    steps.sort_by_key(|ranked| ranked.rank);
+    Ok(steps.into_iter().take(MAX_STEPS).map(|ranked| ranked.step).collect())
 }
 
 /// Sorts the requests among a step's effects. Each process must collect the same steps, although a
@@ -150,6 +150,12 @@ enum Event {
     Intervention,
 }
 
+/// A step and a random number. Keeping the steps with the lowest ranks gives a random sample.
+struct RankedStep {
+    rank: u64,
+    step: Step,
+}
+
 #[derive(Default)]
 struct QuizServer {
     core: Option<Core>,
@@ -167,7 +173,7 @@ struct Cluster<'a> {
     /// The server whose messages are lost.
     isolated: Option<Server>,
     /// For each shape, the steps with the lowest random ranks.
-    steps: &'a mut BTreeMap<u64, (u64, Step)>,
+    steps: &'a mut BTreeMap<u64, RankedStep>,
 }
 
 impl Cluster<'_> {
@@ -203,6 +209,7 @@ impl Cluster<'_> {
         let any_server = self.any_server();
         let leader = self.any_leader().unwrap_or(any_server);
 
+        // The width of each range is that intervention's weight.
         match self.draw(0..=11) {
             0..=1 => self.isolated = Some(leader),
             2 => self.isolated = Some(any_server),
@@ -210,15 +217,15 @@ impl Cluster<'_> {
             5 if self.config.durability == Durability::Real => self.restart(any_server),
             6..=8 if self.config.members => {
                 let mut voters = self.servers();
-                voters.retain(|server| *server == any_server || self.draw(0..=2) > 0);
+                voters.retain(|server| *server == any_server || !self.one_in(3));
                 self.input(leader, Input::Change { id: 1, members: Membership::of(voters) });
             }
             9 if self.config.members => {
-                let to = if self.draw(0..=1) == 0 { Some(any_server) } else { None };
+                let to = if self.one_in(2) { Some(any_server) } else { None };
                 self.input(leader, Input::Transfer { id: 1, to });
             }
             _ if self.config.replicate => {
-                let server = if self.draw(0..=7) == 0 { any_server } else { leader };
+                let server = if self.one_in(8) { any_server } else { leader };
                 for id in 1..=self.draw(1..=3) {
                     let command = vec![b'a' + self.draw(0..=25) as u8];
                     self.schedule(0..=10, server, Event::Input(Input::Propose { id, command }));
@@ -231,8 +238,8 @@ impl Cluster<'_> {
     fn restart(&mut self, server: Server) {
         // Cancel its timers and syncs, and fail the calls that it has not answered.
         let crashed = self.nodes.remove(&server).unwrap_or_default().io;
-        self.queue.retain(|_, (at, event)| {
-            *at != server || !matches!(event, Event::Input(_) | Event::Sync)
+        self.queue.retain(|_, (target, event)| {
+            *target != server || !matches!(event, Event::Input(_) | Event::Sync)
         });
         for request in crashed.calls.values() {
             self.fail(request.clone());
@@ -252,11 +259,11 @@ impl Cluster<'_> {
         let (core, mut effects) = step.run();
         sort_by_recipient(&mut effects);
 
-        // Sample the steps of each shape: give each a random rank, and keep the lowest ones.
+        // Each shape has `STEPS_PER_SHAPE` slots. Put the step into one, if it has the lowest rank.
         let rank = self.draw(0..=u64::from(u32::MAX));
-        let shape = hash(&(step.shape(&core, &effects), rank % STEPS_PER_SHAPE));
-        if self.steps.get(&shape).is_none_or(|(lowest_rank, _)| rank < *lowest_rank) {
-            self.steps.insert(shape, (rank, step));
+        let slot = hash(&(step.shape(&core, &effects), rank % STEPS_PER_SHAPE));
+        if self.steps.get(&slot).is_none_or(|lowest| rank < lowest.rank) {
+            self.steps.insert(slot, RankedStep { rank, step });
         }
 
         self.node(server).core = Some(core);
@@ -276,8 +283,8 @@ impl Cluster<'_> {
                 self.schedule(range, server, Event::Input(Input::Timer(timer)));
             }
             Effect::StopTimer(timer) => self.stop_timer(server, timer),
-            // The service takes a snapshot after one in three commands.
-            Effect::Apply { index, .. } if self.takes_snapshots && self.draw(0..=2) == 0 => {
+            // The service sometimes takes a snapshot. Its data grows from one chunk to three.
+            Effect::Apply { index, .. } if self.takes_snapshots && self.one_in(3) => {
                 let data = b"abcdefghijkl"[..3 + index.min(7) as usize].to_vec();
                 self.schedule(0..=30, server, Event::Input(Input::Snapshot { index, data }));
             }
@@ -293,7 +300,7 @@ impl Cluster<'_> {
     fn stop_timer(&mut self, server: Server, timer: Timer) {
         let is_timer =
             |event: &Event| matches!(event, Event::Input(Input::Timer(fired)) if *fired == timer);
-        self.queue.retain(|_, (at, event)| *at != server || !is_timer(event));
+        self.queue.retain(|_, (target, event)| *target != server || !is_timer(event));
     }
 
     fn sync(&mut self, server: Server) {
@@ -313,9 +320,8 @@ impl Cluster<'_> {
         let to = packet.to;
         let is_lost = self.is_lost(from, to);
         // One in ten replies to replication messages arrives after its call has timed out.
-        let is_late = packet.message.is_reply()
-            && packet.message.request().replicates()
-            && self.draw(0..=9) == 0;
+        let is_late =
+            packet.message.is_reply() && packet.message.request().replicates() && self.one_in(10);
         if is_lost || is_late {
             self.fail(packet.clone());
         }
@@ -341,12 +347,12 @@ impl Cluster<'_> {
     fn is_lost(&mut self, from: Server, to: Server) -> bool {
         !self.servers().contains(&to)
             || [Some(from), Some(to)].contains(&self.isolated)
-            || self.draw(0..=19) == 0
+            || self.one_in(20)
     }
 
     fn schedule(&mut self, delay: RangeInclusive<Ms>, server: Server, event: Event) {
-        let at = self.now.saturating_add(self.draw(delay));
-        self.queue.insert((at, self.rng_state), (server, event));
+        let time = self.now.saturating_add(self.draw(delay));
+        self.queue.insert((time, self.rng_state), (server, event));
     }
 
     /// Returns a random number in the range.
@@ -356,9 +362,15 @@ impl Cluster<'_> {
             + self.rng_state % range.end().saturating_sub(*range.start()).saturating_add(1)
     }
 
+    /// Returns true with a probability of 1 in `count`.
+    fn one_in(&mut self, count: u64) -> bool {
+        self.draw(0..=count - 1) == 0
+    }
+
     /// Returns the initial voters and, if the membership can change, one more server.
     fn servers(&self) -> Vec<Server> {
-        (1..=3 + u8::from(self.config.members)).map(Server).collect()
+        let count = if self.config.members { 4 } else { 3 };
+        (1..=count).map(Server).collect()
     }
 
     fn any_server(&mut self) -> Server {

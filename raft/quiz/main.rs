@@ -29,8 +29,9 @@ use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
 fn main() -> ExitCode {
+    // Skip the program's name and `--raftlab steps`.
     let arguments: Vec<String> = std::env::args().skip(3).collect();
-    let [part, seed, versions, rest @ ..] = &arguments[..] else {
+    let [part, seed, versions, step_numbers @ ..] = &arguments[..] else {
         eprintln!("error: this program is a part of the quiz; run `cargo labs quiz`");
         return ExitCode::from(2);
     };
@@ -47,7 +48,7 @@ fn main() -> ExitCode {
 
     let mut selected = Vec::new();
     for (number, step) in steps.iter().enumerate() {
-        if rest.is_empty() || rest.contains(&number.to_string()) {
+        if step_numbers.is_empty() || step_numbers.contains(&number.to_string()) {
             print_step(number, step);
             selected.push(step);
         }

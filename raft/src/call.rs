@@ -47,8 +47,6 @@ pub(crate) async fn call(
     let is_replication = req.replicates();
     let bytes = req.bytes();
     let rpc = req.into_rpc();
-    let reply =
-        |req, rep, cause, late| shared.push(InboxItem::Reply { from, req, rep, cause, late });
 
     // Only a replication message counts as in flight, and only it has a timeout.
     let sent = host.now();
@@ -56,42 +54,52 @@ pub(crate) async fn call(
 
     // Wait for the answer. If the timeout comes first, report a failure and keep waiting.
     let mut late = false;
-    let answered = {
+    let result = {
         let mut answer = pin!(end.call_borrowed(stamp, &rpc));
         let mut timeout =
             in_flight.as_ref().map(|message| host.sleep_until(sent + message.timeout));
-        let timely_answer = poll_fn(|cx| match (answer.as_mut().poll(cx), &mut timeout) {
-            (Poll::Pending, Some(timeout)) => timeout.as_mut().poll(cx).map(|()| None),
-            (answered, _) => answered.map(Some),
+        let timely_answer = poll_fn(|cx| {
+            if let Poll::Ready(result) = answer.as_mut().poll(cx) {
+                return Poll::Ready(Some(result));
+            }
+            let Some(timeout) = &mut timeout else { return Poll::Pending };
+            timeout.as_mut().poll(cx).map(|()| None)
         });
         match timely_answer.await {
-            Some(answered) => answered,
+            Some(result) => result,
             None => {
-                reply(Req::copy_request(&rpc), None, None, false);
+                shared.push(failure(from, Req::copy_request(&rpc)));
                 late = true;
                 answer.await
             }
         }
     };
 
-    // A replication message measures the throughput, and any other one the latency. The replies to
-    // replication messages may have been delayed on purpose.
-    let round_trip = if answered.is_ok() { Some(host.now() - sent) } else { None };
+    // Measure the throughput with replication messages, and the latency with all others. A follower
+    // may delay its reply to a replication message on purpose, which would inflate the latency.
+    let round_trip = if result.is_ok() { Some(host.now() - sent) } else { None };
     if let Some(message) = &in_flight {
         inflight.record_completion(message, round_trip);
     } else if let Some(round_trip) = round_trip {
         shared.record_round_trip(from, round_trip);
     }
 
-    match answered {
+    match result {
         Ok((cause, response)) => {
-            reply(Req::from_rpc(rpc), Some(Rep::from_rpc(response)), cause, late)
+            let req = Req::from_rpc(rpc);
+            let rep = Some(Rep::from_rpc(response));
+            shared.push(InboxItem::Reply { from, req, rep, cause, late });
         }
         // A late call was already reported as failed when it timed out. Only replication messages
         // are reported as failed at all.
         Err(_) if late || !is_replication => {}
-        Err(_) => reply(Req::from_rpc(rpc), None, None, late),
+        Err(_) => shared.push(failure(from, Req::from_rpc(rpc))),
     }
+}
+
+/// Returns the inbox item that reports a call to server `from` as failed.
+fn failure(from: Server, req: Req) -> InboxItem {
+    InboxItem::Reply { from, req, rep: None, cause: None, late: false }
 }
 
 /// Returns a copy of a request without its entries or snapshot data.

@@ -33,6 +33,7 @@ pub fn can_read() -> bool {
     *IS_SUPPORTED.get_or_init(|| probe(TrialCluster::confirms_read))
 }
 
+/// Runs a trial. If a part is still a stub, its panic is not printed and the result is false.
 fn probe(check: fn(TrialCluster) -> bool) -> bool {
     let hook = take_hook();
     set_hook(Box::new(|_| {}));
@@ -69,15 +70,15 @@ impl TrialCluster {
 
     /// Elects s1, which transfers leadership to s2. Then s2 removes s3 and adds it again.
     fn changes_members(mut self) -> bool {
-        let (first, second) = (Server(1), Server(2));
+        let [s1, s2] = [1, 2].map(Server);
         let members = |numbers: &[u8]| Membership::of(numbers.iter().copied().map(Server));
-        self.run(first, Input::Timer(Timer::Election));
-        self.is_leader(first)
-            && self.succeeds(first, Input::Transfer { id: 0, to: Some(second) })
-            && self.is_leader(second)
-            && self.succeeds(second, Input::Change { id: 0, members: members(&[1, 2]) })
-            && self.succeeds(second, Input::Change { id: 0, members: members(&[1, 2, 3]) })
-            && self.cores.get(&second).is_some_and(|core| core.membership() == &members(&[1, 2, 3]))
+        self.run(s1, Input::Timer(Timer::Election));
+        self.is_leader(s1)
+            && self.succeeds(s1, Input::Transfer { id: 0, to: Some(s2) })
+            && self.is_leader(s2)
+            && self.succeeds(s2, Input::Change { id: 0, members: members(&[1, 2]) })
+            && self.succeeds(s2, Input::Change { id: 0, members: members(&[1, 2, 3]) })
+            && self.cores.get(&s2).is_some_and(|core| core.membership() == &members(&[1, 2, 3]))
     }
 
     fn is_leader(&self, server: Server) -> bool {

@@ -19,7 +19,7 @@ use crate::observe::{Observer, Step, reply_sent, request_sent, synced};
 use crate::release::Release;
 use crate::rpc::RaftEnd;
 use crate::sanity::{self, Invariants};
-use crate::shared::{Caller, Changer, InboxItem, Proposer, Reader, Shared};
+use crate::shared::{Batching, Caller, Changer, InboxItem, Proposer, Reader, Shared};
 use crate::storage::Store;
 use labrpc::schema::Stamp;
 use labrpc::{Host, LocalBoxFuture};
@@ -68,9 +68,16 @@ struct Sync {
     result: LocalBoxFuture<'static, io::Result<()>>,
 }
 
+/// A write that is not known to be durable.
+struct UnsyncedWrite {
+    number: u64,
+    /// The durable state once this write has been synced.
+    durable: Durable,
+}
+
 /// A wake-up that the driver has requested from its host.
 struct Alarm {
-    at: Duration,
+    deadline: Duration,
     sleep: LocalBoxFuture<'static, ()>,
 }
 
@@ -105,11 +112,10 @@ pub(crate) struct Driver {
     alarm: Option<Alarm>,
     store: Box<dyn Store>,
     sync: Option<Sync>,
-    /// Writes that are not known to be durable: the number of each write, and the durable state
-    /// that results from it.
-    unsynced: VecDeque<(u64, Durable)>,
+    unsynced: VecDeque<UnsyncedWrite>,
     calls: BTreeMap<Call, OpenCall>,
     proposals: BTreeMap<u64, Proposer>,
+    /// The proposals that wait to be passed to the core together.
     group: GroupCommit,
     reads: BTreeMap<u64, Reader>,
     /// The last committed index that the service receives, in a command or a snapshot.
@@ -183,7 +189,9 @@ impl Driver {
     fn run(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         for _ in 0..MAX_ITERATIONS {
             self.take_inputs();
-            if self.group.is_due(&self.shared.state.get(), || self.host.now()) {
+            let state = self.shared.state.get();
+            self.group.measure_commit_time(&state, || self.host.now());
+            if self.group.is_due(&state) {
                 self.propose_group();
             }
 
@@ -193,7 +201,7 @@ impl Driver {
                 continue;
             }
 
-            if self.shared.is_idle(cx.waker()) {
+            if self.shared.park_if_idle(cx.waker()) {
                 return Poll::Pending;
             }
         }
@@ -240,7 +248,7 @@ impl Driver {
                 }
                 // Bypass the group during a membership change or a leadership transfer. Both flush
                 // the group first, so no proposal overtakes it.
-                InboxItem::Propose { command, proposer, is_batched: true }
+                InboxItem::Propose { command, proposer, batching: Batching::GroupCommit }
                     if self.changes.is_empty() =>
                 {
                     self.group.push(command, proposer);
@@ -277,12 +285,14 @@ impl Driver {
 
     /// Passes the waiting proposals to the core. The last one sends the entries of all of them.
     fn propose_group(&mut self) {
-        let mut group = self.group.take(self.core.state().last_index, self.host.now()).into_iter();
-        while let Some((command, proposer)) = group.next() {
+        let group = self.group.take(self.core.state().last_index, self.host.now());
+        let count = group.len();
+        for (position, (command, proposer)) in group.into_iter().enumerate() {
             let id = self.next_id;
             self.next_id += 1;
             self.proposals.insert(id, proposer);
-            self.step_in_batch(Input::Propose { id, command }, None, group.len() > 0);
+            let precedes_proposal = position + 1 < count;
+            self.step_in_batch(Input::Propose { id, command }, None, precedes_proposal);
         }
     }
 
@@ -295,8 +305,8 @@ impl Driver {
         if server != self.me && self.core.state().leader_id == Some(server) {
             let delay = Duration::from_millis(self.host.draw(EARLY_ELECTION_DELAY));
             let early_deadline = self.host.now() + delay;
-            if let Some(at) = self.timers.get_mut(&Timer::Election) {
-                *at = early_deadline.min(*at);
+            if let Some(deadline) = self.timers.get_mut(&Timer::Election) {
+                *deadline = early_deadline.min(*deadline);
             }
         }
     }
@@ -321,15 +331,17 @@ impl Driver {
         };
 
         // Step the core, and reject effects that would hang or flood the driver.
-        let recorded = self.step_core(input, precedes_proposal, &mut effects);
-        self.check(&effects);
+        let traced_input = self.step_core(input, precedes_proposal, &mut effects);
+        self.assert_valid_effects(&effects);
         let after = self.core.state();
         let membership = self.core.membership();
-        self.last_command = last_command(self.core.log(), before.commit_index, after.commit_index)
-            .unwrap_or(self.last_command);
+        if let Some(index) = last_command(self.core.log(), before.commit_index, after.commit_index)
+        {
+            self.last_command = index;
+        }
 
         // Record the step, and then check it against the invariants of Raft.
-        if let Some(input) = &recorded {
+        if let Some(input) = &traced_input {
             let step = Step {
                 input,
                 cause,
@@ -395,7 +407,7 @@ impl Driver {
         None
     }
 
-    fn check(&self, effects: &[Effect]) {
+    fn assert_valid_effects(&self, effects: &[Effect]) {
         let request_of = |call: Call| self.calls.get(&call).map(|open| &open.req);
         sanity::assert_valid(self.me, effects, |to| self.peers.contains_key(&to), request_of);
     }
@@ -405,7 +417,7 @@ impl Driver {
             Effect::Write(write) => {
                 let durable = self.store.write(write);
                 let number = self.release.wrote();
-                self.unsynced.push_back((number, durable));
+                self.unsynced.push_back(UnsyncedWrite { number, durable });
                 if self.durability == Durability::Assumed {
                     self.release.synced(number);
                 }
@@ -498,8 +510,8 @@ impl Driver {
     /// Reports the durable state to the core and sends the messages that were waiting for it.
     fn on_synced(&mut self, upto: u64) {
         let mut durable = None;
-        while self.unsynced.front().is_some_and(|(number, _)| *number <= upto) {
-            durable = self.unsynced.pop_front().map(|(_, durable)| durable);
+        while self.unsynced.front().is_some_and(|write| write.number <= upto) {
+            durable = self.unsynced.pop_front().map(|write| write.durable);
         }
         self.release.synced(upto);
 
@@ -520,7 +532,11 @@ impl Driver {
     /// be more to do immediately.
     fn fire_timers(&mut self, cx: &mut Context<'_>) -> bool {
         let now = self.host.now();
-        let due = self.timers.iter().filter(|(_, at)| *at <= now).min_by_key(|(_, at)| *at);
+        let due = self
+            .timers
+            .iter()
+            .filter(|(_, deadline)| *deadline <= now)
+            .min_by_key(|(_, deadline)| *deadline);
         if let Some(&(timer, _)) = due {
             self.timers.remove(&timer);
             self.step(Input::Timer(timer), None);
@@ -531,8 +547,8 @@ impl Driver {
         // A timer that is reset to a later time keeps its earlier alarm. One unnecessary wake-up
         // costs less than a new alarm for every heartbeat.
         let alarm = match &mut self.alarm {
-            Some(alarm) if now < alarm.at && alarm.at <= next => alarm,
-            _ => self.alarm.insert(Alarm { at: next, sleep: self.host.sleep_until(next) }),
+            Some(alarm) if now < alarm.deadline && alarm.deadline <= next => alarm,
+            _ => self.alarm.insert(Alarm { deadline: next, sleep: self.host.sleep_until(next) }),
         };
         alarm.sleep.as_mut().poll(cx).is_ready()
     }

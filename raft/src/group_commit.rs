@@ -46,20 +46,20 @@ impl GroupCommit {
         self.waiting.is_empty()
     }
 
-    /// Returns whether the waiting proposals should be passed to the core now.
-    pub(crate) fn is_due(&mut self, state: &State, now: impl FnOnce() -> Duration) -> bool {
-        let is_leader = state.role == Role::Leader;
-
-        // End the measurement once its group is committed, or this server no longer leads.
+    /// Ends the measurement once its group is committed, or this server no longer leads.
+    pub(crate) fn measure_commit_time(&mut self, state: &State, now: impl FnOnce() -> Duration) {
         if let Some(group) = &self.timed_group
-            && (!is_leader || state.commit_index >= group.last_index)
+            && (state.role != Role::Leader || state.commit_index >= group.last_index)
         {
             self.is_slow = now().saturating_sub(group.proposed_at) > MAX_COMMIT_TIME;
             self.timed_group = None;
         }
+    }
 
+    /// Returns whether the waiting proposals should be passed to the core now.
+    pub(crate) fn is_due(&self, state: &State) -> bool {
         let is_full = self.waiting.len() >= MAX_PROPOSALS || self.bytes >= MAX_BYTES;
-        let is_replicating = is_leader && state.commit_index < state.last_index;
+        let is_replicating = state.role == Role::Leader && state.commit_index < state.last_index;
         !self.is_empty() && (!is_replicating || self.is_slow || is_full)
     }
 

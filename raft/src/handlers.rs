@@ -6,8 +6,10 @@ use crate::core::{
 };
 use crate::rpc::RaftRpc;
 use crate::shared::{InboxItem, Shared};
-use labrpc::schema::Stamp;
-use labrpc::{Handler, ServiceHandler, allow_delayed_reply, incoming, refuse, reply_with_stamp};
+use labrpc::schema::{Node, Stamp};
+use labrpc::{
+    Handler, Incoming, ServiceHandler, allow_delayed_reply, incoming, refuse, reply_with_stamp,
+};
 use std::io::ErrorKind;
 use std::rc::Rc;
 use tarpc::context::Context;
@@ -21,17 +23,22 @@ pub struct RaftService {
 }
 
 impl RaftService {
-    /// Returns the handler for a simulated network. `last` returns the stamp of the server's last
-    /// record.
-    pub fn into_handler(self, me: Server, last: Rc<dyn Fn() -> Option<Stamp>>) -> Rc<dyn Handler> {
-        // Created here, its code is optimised with this crate. The tests are not optimised.
-        Rc::new(ServiceHandler::new(me.into(), last, self.serve()))
+    /// Returns the handler for a simulated network. `last_stamp` returns the stamp of the server's
+    /// last record.
+    ///
+    /// Generic code is compiled into the crate that instantiates it. Creating the handler here
+    /// gets it optimised with this crate, whereas the tests that use it are not optimised.
+    pub fn into_handler(
+        self,
+        me: Server,
+        last_stamp: Rc<dyn Fn() -> Option<Stamp>>,
+    ) -> Rc<dyn Handler> {
+        Rc::new(ServiceHandler::new(me.into(), last_stamp, self.serve()))
     }
 
     /// Queues the request in the driver's inbox and waits for the reply.
     async fn dispatch(&self, req: Req) -> Rep {
-        let incoming = incoming();
-        let Some(from) = incoming.and_then(|incoming| incoming.from.server()) else {
+        let Some(Incoming { from: Node::Server(from), stamp: cause }) = incoming() else {
             return refuse(
                 ErrorKind::PermissionDenied,
                 "permission denied: only servers of this cluster may call this service".to_owned(),
@@ -39,7 +46,6 @@ impl RaftService {
             .await;
         };
 
-        let cause = incoming.and_then(|incoming| incoming.stamp);
         let (caller, answer) = oneshot::channel();
         self.shared.push(InboxItem::Request { from, req, cause, caller });
 
@@ -71,15 +77,16 @@ impl RaftRpc for RaftService {
     }
 
     async fn append_entries(self, _: Context, args: AppendArgs) -> AppendReply {
-        let only_commits = args.entries.is_empty()
+        // A message without entries may serve only to advance this server's commit index. The
+        // leader can send its next entries before that message is acknowledged, so the reply may
+        // wait and share a packet with the next one.
+        let only_advances_commit = args.entries.is_empty()
             && !args.is_bare()
             && args.commit > self.shared.state.get().commit_index;
 
         match self.dispatch(Req::Append(args)).await {
             Rep::Append(rep) => {
-                // The leader is not waiting for this reply, because its window has room for one
-                // more message.
-                if only_commits && rep.success {
+                if only_advances_commit && rep.success {
                     allow_delayed_reply();
                 }
                 rep

@@ -24,8 +24,8 @@ const INITIAL_BYTES_PER_S: u64 = 1_000_000;
 pub(crate) struct Inflight {
     /// The number of unacknowledged bytes.
     in_flight: Cell<u64>,
-    /// The throughput in bytes per second; greater than 0.
-    speed: Cell<u64>,
+    /// The estimated throughput; greater than 0.
+    bytes_per_s: Cell<u64>,
 }
 
 /// A message in flight.
@@ -40,7 +40,7 @@ pub(crate) struct InFlightMessage {
 
 impl Default for Inflight {
     fn default() -> Self {
-        Inflight { in_flight: Cell::new(0), speed: Cell::new(INITIAL_BYTES_PER_S) }
+        Inflight { in_flight: Cell::new(0), bytes_per_s: Cell::new(INITIAL_BYTES_PER_S) }
     }
 }
 
@@ -54,7 +54,7 @@ impl Inflight {
         let transmission_micros = if queued_bytes < NEGLIGIBLE_BYTES {
             0
         } else {
-            queued_bytes.saturating_mul(1_000_000) / self.speed.get()
+            queued_bytes.saturating_mul(1_000_000) / self.bytes_per_s.get()
         };
         let timeout = MIN_TIMEOUT + Duration::from_micros(transmission_micros);
         InFlightMessage { bytes, queued_bytes, timeout }
@@ -72,10 +72,10 @@ impl Inflight {
         if let Some(time) = round_trip
             && message.queued_bytes >= NEGLIGIBLE_BYTES
         {
-            let measured_speed =
+            let measured =
                 message.queued_bytes.saturating_mul(1_000_000) / (time.as_micros() as u64).max(1);
-            // Limit the effect of a single slow reply.
-            self.speed.set(measured_speed.max(self.speed.get() / 2).max(1));
+            // Let a single slow reply halve the estimate at most.
+            self.bytes_per_s.set(measured.max(self.bytes_per_s.get() / 2).max(1));
         }
     }
 }

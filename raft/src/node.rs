@@ -8,7 +8,7 @@ use crate::driver::{Deliver, Driver, InitialState};
 use crate::handlers::RaftService;
 use crate::isolated_core::{CoreTransport, StartedCore, start_in_process, start_isolated};
 use crate::rpc::RaftEnd;
-use crate::shared::{InboxItem, PeerInfo, Shared};
+use crate::shared::{Batching, InboxItem, PeerInfo, Shared};
 use crate::storage::{Storage, StorageError, Store};
 use labrpc::Host;
 use serde::{Deserialize, Serialize};
@@ -48,16 +48,18 @@ pub enum ProposeError {
     Gone,
 }
 
+/// A server's storage, and the state that the server starts from.
+struct OpenStore {
+    saved: Saved,
+    store: Box<dyn Store>,
+}
+
 /// Opens a server's storage on the host's disk. The initial state is `saved` if given, and is
 /// otherwise read from disk.
-fn open(
-    host: &dyn Host,
-    config: &Config,
-    saved: Option<Saved>,
-) -> Result<(Saved, Box<dyn Store>), StartError> {
+fn open(host: &dyn Host, config: &Config, saved: Option<Saved>) -> Result<OpenStore, StartError> {
     config.check()?;
     let mut storage = Storage::open(host.disk())?;
-    Ok((saved.unwrap_or_else(|| storage.load()), Box::new(storage)))
+    Ok(OpenStore { saved: saved.unwrap_or_else(|| storage.load()), store: Box::new(storage) })
 }
 
 impl Raft {
@@ -108,7 +110,8 @@ impl Raft {
         deliver: Deliver,
         transport: CoreTransport,
     ) -> Result<Raft, StartError> {
-        let start = |me, config, saved| start_isolated(me, &config, &saved, false, transport);
+        let whole_log = false;
+        let start = |me, config, saved| start_isolated(me, &config, &saved, whole_log, transport);
         let disk = open(&*host, &config, saved)?;
         Ok(Raft::start_with_core(host, me, peers, config, disk, deliver, start))
     }
@@ -126,7 +129,7 @@ impl Raft {
         deliver: Deliver,
     ) -> Result<Raft, StartError> {
         config.check()?;
-        let disk = (store.load(), store);
+        let disk = OpenStore { saved: store.load(), store };
         Ok(Raft::start_with_core(host, me, peers, config, disk, deliver, start_in_process))
     }
 
@@ -135,7 +138,7 @@ impl Raft {
         me: Server,
         peers: impl IntoIterator<Item = (Server, RaftEnd)>,
         config: Config,
-        (saved, store): (Saved, Box<dyn Store>),
+        OpenStore { saved, store }: OpenStore,
         deliver: Deliver,
         start_core: impl FnOnce(Server, Config, Saved) -> StartedCore,
     ) -> Raft {
@@ -223,7 +226,8 @@ impl Raft {
     /// panics if the command starts with the prefix reserved for Raft's internal entries, which
     /// cannot happen with text or `labrpc` messages.
     pub async fn propose(&self, command: Vec<u8>) -> Result<(Index, Term), ProposeError> {
-        let result = self.submit(command, false).await.map_err(|_| ProposeError::Gone)?;
+        let result =
+            self.submit(command, Batching::Immediate).await.map_err(|_| ProposeError::Gone)?;
         result.map_err(ProposeError::NotLeader)
     }
 
@@ -237,8 +241,10 @@ impl Raft {
         &self,
         commands: impl IntoIterator<Item = Vec<u8>>,
     ) -> Vec<Result<(Index, Term), ProposeError>> {
-        let answers: Vec<_> =
-            commands.into_iter().map(|command| self.submit(command, true)).collect();
+        let answers: Vec<_> = commands
+            .into_iter()
+            .map(|command| self.submit(command, Batching::GroupCommit))
+            .collect();
         let mut results = Vec::with_capacity(answers.len());
         for answer in answers {
             results.push(match answer.await {
@@ -249,11 +255,11 @@ impl Raft {
         results
     }
 
-    /// Puts a proposal into the inbox. If it `is_batched`, it takes part in group commit.
+    /// Puts a proposal into the inbox.
     fn submit(
         &self,
         command: Vec<u8>,
-        is_batched: bool,
+        batching: Batching,
     ) -> oneshot::Receiver<Result<(Index, Term), NotLeader>> {
         let bytes = command.len();
         assert!(
@@ -266,7 +272,7 @@ impl Raft {
         );
 
         let (proposer, answer) = oneshot::channel();
-        self.shared.push(InboxItem::Propose { command, proposer, is_batched });
+        self.shared.push(InboxItem::Propose { command, proposer, batching });
         answer
     }
 

@@ -23,7 +23,7 @@ use crate::core::{
 use effects::{
     append_entry, change_event, delivery_event, snapshot_taken, unanswered, write_event,
 };
-use entries::{configurations, member_lists, restored_events};
+use entries::{MemberLists, configurations, restored_events};
 use labrpc::Recorder;
 use labrpc::schema::{Event, RejectReason, Stamp};
 use requests::OpenRequests;
@@ -128,12 +128,12 @@ impl Observer {
 
     /// Records all events for one step.
     pub fn observe(&mut self, step: Step<'_>, recorder: &Recorder) {
-        let last = recorder.last();
+        let last_record = recorder.last();
         let mut record = |event| {
             recorder.record(event, Some(step.after.into()), None);
         };
 
-        // This comes first, because the judge may stop the run at the step's next record.
+        // Record a missing reply first, because the judge may stop the run at the next record.
         if let Some(event) = unanswered(&step) {
             recorder.record(event, None, None);
         }
@@ -162,7 +162,7 @@ impl Observer {
         for event in step.effects.iter().filter_map(delivery_event) {
             record(event);
         }
-        self.requests.observe(&step, last, recorder);
+        self.requests.observe(&step, last_record, recorder);
         for effect in step.effects {
             if let Effect::Send { to, req: Req::Append(args), .. } = effect {
                 record(append_entry(*to, args));
@@ -171,7 +171,7 @@ impl Observer {
 
         self.record_join(&step, &mut record);
         self.record_failures(&step, &mut record);
-        self.record_timer(&step, last, recorder);
+        self.record_timer(&step, last_record, recorder);
     }
 
     /// Processes a step that is not recorded. `leader_commit` is the term and commit index if the
@@ -185,10 +185,10 @@ impl Observer {
 
     /// Records a timer that changed the state, unless another event in the step already shows the
     /// change. Every state change needs a record.
-    fn record_timer(&self, step: &Step<'_>, last: Option<Stamp>, recorder: &Recorder) {
+    fn record_timer(&self, step: &Step<'_>, last_record: Option<Stamp>, recorder: &Recorder) {
         if let Input::Timer(timer) = step.input
             && step.before != step.after
-            && recorder.last() == last
+            && recorder.last() == last_record
         {
             recorder.record(Event::TimerFired { timer: *timer }, Some(step.after.into()), None);
         }
@@ -356,7 +356,7 @@ impl Observer {
             return;
         }
         if self.members.is_some() {
-            let (voters, voters_outgoing, learners) = member_lists(step.membership);
+            let MemberLists { voters, voters_outgoing, learners } = step.membership.into();
             record(Event::ConfigChange { voters, voters_outgoing, learners });
         }
         self.members = Some(step.membership.clone());
@@ -379,11 +379,10 @@ impl Observer {
         let last = step.after.commit_index.min(step.log.last_index());
         // A leader that has been removed commits its own removal and steps down in the same step.
         let Step { before, after, .. } = step;
-        let was_leader = [before, after]
-            .iter()
-            .any(|state| (state.role, state.term) == (Role::Leader, after.term));
+        let was_leader = after.role == Role::Leader
+            || (before.role == Role::Leader && before.term == after.term);
 
-        // A snapshot may have moved the commit index by billions of entries.
+        // Start after the snapshot, which may have moved the commit index by billions of entries.
         let first = step.before.commit_index.max(step.log.base().0).saturating_add(1);
         for index in first..=last {
             let Some(entry) = step.log.entry(index) else { continue };

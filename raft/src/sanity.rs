@@ -95,7 +95,7 @@ pub fn assert_valid<'a>(
     }
 }
 
-/// What a server must not take back, as of the start of a step.
+/// The state at the start of a step, against which the invariants are checked after the step.
 pub(crate) struct Invariants {
     pub(crate) before: State,
     /// The term of the last committed entry.
@@ -136,7 +136,8 @@ impl Invariants {
         if after.commit_index > after.last_index {
             return Some("its commit index is beyond its log");
         }
-        // By the Log Matching Property, one term vouches for all entries before it.
+        // Compare only the last committed entry. If its term is unchanged, then so are all earlier
+        // entries (the Log Matching Property).
         let keeps_committed = before.commit_index < log.base().0
             || log.term_at(before.commit_index) == *committed_term;
         if !keeps_committed {

@@ -27,7 +27,7 @@ pub(crate) type Caller = oneshot::Sender<(Rep, Stamp)>;
 pub(crate) enum InboxItem {
     Request { from: Server, req: Req, cause: Option<Stamp>, caller: Caller },
     Reply { from: Server, req: Req, rep: Option<Rep>, cause: Option<Stamp>, late: bool },
-    Propose { command: Vec<u8>, proposer: Proposer, is_batched: bool },
+    Propose { command: Vec<u8>, proposer: Proposer, batching: Batching },
     Read { reader: Reader },
     Joined { server: Server },
     Lost { server: Server },
@@ -35,6 +35,13 @@ pub(crate) enum InboxItem {
     Change { members: Membership, changer: Changer },
     Transfer { to: Option<Server>, changer: Changer },
     AddPeer { server: Server, end: RaftEnd },
+}
+
+/// When the driver passes a proposal to the core.
+pub(crate) enum Batching {
+    Immediate,
+    /// The proposal may wait for others, and share a message and a sync with them.
+    GroupCommit,
 }
 
 /// What a server has learned about another server from its messages.
@@ -125,8 +132,8 @@ impl Shared {
         self.inbox.borrow_mut().pop_front()
     }
 
-    /// Returns whether the inbox is empty. If it is, the next item wakes the driver.
-    pub(crate) fn is_idle(&self, driver: &Waker) -> bool {
+    /// If the inbox is empty, makes the next item wake the driver. Returns whether it is empty.
+    pub(crate) fn park_if_idle(&self, driver: &Waker) -> bool {
         let is_inbox_empty = self.inbox.borrow().is_empty();
         if is_inbox_empty {
             *self.driver.borrow_mut() = Some(driver.clone());

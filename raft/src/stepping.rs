@@ -1,12 +1,12 @@
 //! The messages and the disk of a core that a test steps directly, without a driver. Used by the
 //! explorer, the scripts, the tables and the quiz.
 //!
-//! Each of them keeps its own timers, network and service, because what happens next is what they
-//! differ in. They also differ in these ways:
+//! Each of them keeps its own timers, network and service, because each chooses the next event in
+//! its own way. They also differ in these ways:
 //! - The explorer reuses the lowest free call number, so that equivalent states compare equal.
 //! - Scripts also write to a simulated disk, which the judge observes, and hold answers back like
 //!   messages, so that an `expect` line sees an answer only after the `sync` line.
-//! - The tables use only [`Packet`]: their forks share one disk, so a write takes effect at once.
+//! - The tables use only [`Packet`]: a cluster's copies share one disk, so writes apply at once.
 //! - The quiz does not check steps, because it shows what a core does, right or wrong.
 
 use crate::core::{Call, Durable, Effect, Input, Rep, Req, Saved, Server, Write};

@@ -1,6 +1,6 @@
 //! Sends commands to groups.
 
-use super::protocol::{GROUP_SERVICE, GroupRpcRequest, GroupRpcResponse, variant_name};
+use super::protocol::{GROUP_SERVICE, GroupRpcRequest, GroupRpcResponse, reply_name, variant_name};
 use super::{Command, GroupId, Network, Reply};
 use crate::protocol::Server;
 use crate::remote::until;
@@ -18,7 +18,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// A node's connections to all groups.
 pub struct Groups {
     network: Network,
-    /// The position of the server that replied last in each group.
+    /// For each group, the server that replied last, as an index into the directory's list.
     leaders: RefCell<BTreeMap<GroupId, usize>>,
 }
 
@@ -34,9 +34,10 @@ impl Groups {
     pub async fn send(&self, group: GroupId, command: &Command) -> Option<Reply> {
         let Network { host, directory, .. } = &self.network;
         let servers = directory.groups.get(&group).map_or(&[][..], Vec::as_slice);
-        let first = self.leaders.borrow().get(&group).copied().unwrap_or(0);
-        for index in (first..servers.len()).chain(0..first) {
-            if let Some(reply) = self.call(servers[index], command).await {
+        // Start with the server that replied last, because it is probably still the leader.
+        let leader = self.leaders.borrow().get(&group).copied().unwrap_or(0);
+        for index in (leader..servers.len()).chain(0..leader) {
+            if let Some(reply) = self.send_once_boxed(servers[index], command).await {
                 self.leaders.borrow_mut().insert(group, index);
                 return Some(reply);
             }
@@ -45,9 +46,9 @@ impl Groups {
         None
     }
 
-    /// Compiles the call into this crate, which is optimised, and not into the tests that await the
-    /// controller.
-    fn call<'a>(
+    /// Boxes the future, so that it is compiled into this crate, which is optimised, and not into
+    /// the tests that await the controller.
+    fn send_once_boxed<'a>(
         &'a self,
         server: Server,
         command: &'a Command,
@@ -65,13 +66,10 @@ impl Groups {
         let end = self.network.connect(server, GROUP_SERVICE);
         let request = GroupRpcRequest::Command { command: command.clone() };
         let call = end.call_stamped(Some(stamp), request);
-        let (cause, GroupRpcResponse::Command(reply)) =
-            until(&**host, host.now() + ATTEMPT_TIMEOUT, call).await?.ok()?;
+        let response = until(&**host, host.now() + ATTEMPT_TIMEOUT, call).await;
+        let Some(Ok((cause, GroupRpcResponse::Command(reply)))) = response else { return None };
 
-        let what = match &reply {
-            Some(reply) => variant_name(reply),
-            None => "no result".to_owned(),
-        };
+        let what = reply_name(reply.as_ref());
         host.recorder().record(Event::ShardRecv { from: server.into(), shard, what }, None, cause);
         reply
     }

@@ -1,6 +1,7 @@
 //! The calls of the sharded store, in addition to those of the key/value service.
 
 use super::{GroupId, Layout, Reply, Shard, Step};
+use labrpc::schema::NO_SHARD_RESULT;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Write};
@@ -46,16 +47,28 @@ impl Change {
 
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Change::Join(groups) | Change::Leave(groups)) = self;
-        f.write_str(if matches!(self, Change::Join(_)) { "join" } else { "leave" })?;
+        let (verb, groups) = match self {
+            Change::Join(groups) => ("join", groups),
+            Change::Leave(groups) => ("leave", groups),
+        };
+        f.write_str(verb)?;
         groups.iter().try_for_each(|group| write!(f, " {group}"))
+    }
+}
+
+/// Returns the name under which the trace records a server's response to a command.
+pub fn reply_name(reply: Option<&Reply>) -> String {
+    match reply {
+        Some(reply) => variant_name(reply),
+        None => NO_SHARD_RESULT.to_owned(),
     }
 }
 
 /// Returns the name of an enum's variant, for the trace. Steps and replies belong to the student,
 /// who can add variants.
 pub fn variant_name(value: &impl Debug) -> String {
-    /// Stops the formatter at the end of the name, so that it does not format a whole shard.
+    /// Collects the start of the `Debug` output. Returns an error at the end of the name, which
+    /// stops the formatter before it formats a whole shard.
     struct Name(String);
     impl Write for Name {
         fn write_str(&mut self, text: &str) -> fmt::Result {

@@ -16,7 +16,7 @@ use std::rc::Rc;
 pub struct ShardClient {
     host: Rc<dyn Host>,
     router: Router,
-    last: Op,
+    last_op: Op,
 }
 
 impl ShardClient {
@@ -32,7 +32,7 @@ impl ShardClient {
         host.recorder().record(Event::KvslibStart { client_id }, None, None);
         let clerks = Clerks::new(network);
         let router = Router::new(host.clone(), ConfigStore::new(network), clerks, timeouts, layout);
-        ShardClient { host, router, last: Op { client_id, op_id: 0 } }
+        ShardClient { host, router, last_op: Op { client_id, op_id: 0 } }
     }
 
     /// Runs one operation.
@@ -43,37 +43,29 @@ impl ShardClient {
         self.operate_boxed(call).await
     }
 
-    /// Compiles the router into this crate, for the same reasons as the clerk.
+    /// Boxes the future, so that the router is compiled and optimised with this crate, and an edit
+    /// of the router does not rebuild the tests.
     fn operate_boxed(&mut self, call: KvCall) -> LocalBoxFuture<'_, Result<KvOutcome, KvError>> {
         Box::pin(self.execute(call))
     }
 
     async fn execute(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
-        let op = Op { op_id: self.last.op_id + 1, ..self.last };
+        let op = Op { op_id: self.last_op.op_id + 1, ..self.last_op };
         let request = Request { op, call };
         request.check_size()?;
-        self.last = op;
-        self.host.recorder().record(
-            Event::Invoke { op, call: Box::new(request.call.clone()) },
-            None,
-            None,
-        );
+
+        self.last_op = op;
+        let recorder = self.host.recorder();
+        recorder.record(Event::Invoke { op, call: Box::new(request.call.clone()) }, None, None);
         let result = self.router.route(&request).await;
-        self.host.recorder().record(
-            Event::Return { op, outcome: crate::client::outcome(&result) },
-            None,
-            None,
-        );
+        recorder.record(Event::Return { op, outcome: crate::client::outcome(&result) }, None, None);
         result
     }
 
     /// Stops the client.
     pub fn stop(self) {
         drop(self.router);
-        self.host.recorder().record(
-            Event::KvslibStop { client_id: self.last.client_id },
-            None,
-            None,
-        );
+        let client_id = self.last_op.client_id;
+        self.host.recorder().record(Event::KvslibStop { client_id }, None, None);
     }
 }

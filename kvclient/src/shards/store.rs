@@ -20,7 +20,7 @@ const TIMEOUTS: Patience = Patience {
 /// responded.
 pub struct ConfigStore {
     network: Network,
-    /// The lab 1 client, which is started by the first write.
+    /// The lab 1 client, which only writers need, so it is started on demand.
     client: Option<KvClient>,
 }
 
@@ -35,8 +35,8 @@ impl ConfigStore {
         self.load_boxed().await
     }
 
-    /// Compiles the call into this crate, which is optimised, and not into the tests that await the
-    /// controller.
+    /// Boxes the future, so that it is compiled into this crate, which is optimised, and not into
+    /// the tests that await the controller.
     fn load_boxed(&self) -> LocalBoxFuture<'_, Layout> {
         Box::pin(self.load_with_retries())
     }
@@ -59,13 +59,14 @@ impl ConfigStore {
 
     /// Stores a layout, whatever was stored before.
     pub async fn overwrite(&mut self, layout: &Layout) {
-        let written = self.client().put(LAYOUT_KEY, &to_json(layout)).await;
+        let written = self.get_or_start_client().put(LAYOUT_KEY, &to_json(layout)).await;
         written.expect("the lab 1 clerk retries until the server responds");
     }
 
     /// Stores `to` if the stored layout is `from`. Returns whether it did.
     pub async fn swap(&mut self, from: &Layout, to: &Layout) -> bool {
-        let swapped = self.client().cas(LAYOUT_KEY, &to_json(from), &to_json(to)).await;
+        let swapped =
+            self.get_or_start_client().cas(LAYOUT_KEY, &to_json(from), &to_json(to)).await;
         swapped.expect("the lab 1 clerk retries until the server responds")
     }
 
@@ -76,7 +77,7 @@ impl ConfigStore {
         }
     }
 
-    fn client(&mut self) -> &mut KvClient {
+    fn get_or_start_client(&mut self) -> &mut KvClient {
         let network = &self.network;
         self.client.get_or_insert_with(|| {
             let Node::Client(id) = network.host.recorder().node() else {
@@ -102,7 +103,8 @@ impl Controller {
     /// over.
     pub fn start(network: &Network, change: Option<&Change>) -> Controller {
         let mut controller = Controller::new(network);
-        controller.store.client();
+        // Start the client now, because KvslibStart must be the node's first event (rule K1).
+        controller.store.get_or_start_client();
         let task = change.map_or_else(|| "take over".to_owned(), Change::to_string);
         network.host.recorder().record(Event::ControllerStart { task }, None, None);
         controller

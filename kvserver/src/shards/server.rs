@@ -1,15 +1,15 @@
 //! A server of a group: a lab 3 server that also accepts the commands that move shards.
 
-use super::state::GroupState;
+use super::state::{GroupState, command_entry};
 use crate::limits::Limits;
 use crate::service::{NoHooks, Service};
 use crate::start::{KvServer, PeerEnds, StartError, unless};
-use kvclient::shards::protocol::{GroupRpc, variant_name};
+use kvclient::shards::protocol::{GroupRpc, reply_name, variant_name};
 use kvclient::shards::{Command, GroupId, Groups, Network, Reply, SHARDS, ShardConfig};
 use labrpc::schema::{Event, Node};
 use labrpc::{incoming, reply_with_stamp};
 use raft::Raft;
-use raft::core::{Config, Server};
+use raft::core::{Config, Role, Server};
 use std::rc::Rc;
 use tarpc::context::Context;
 
@@ -72,10 +72,13 @@ impl GroupServer {
     pub(super) async fn replicate(&self, command: Command) -> Option<Reply> {
         let from = incoming().map_or(Node::from(self.server.me), |incoming| incoming.from);
         let raft = self.server.raft();
-        let (entry, reply) = self.state.prepare(from, &command);
+
+        // Wait for the reply before proposing: the entry may be executed before `propose` returns.
+        let entry = command_entry(from, &command);
+        let reply = self.state.await_reply(entry.clone());
         let (_, term) = raft.propose(entry).await.ok()?;
         let deposed = async {
-            while raft.get_state() == (term, true) {
+            while raft.state().role == Role::Leader && raft.state().term == term {
                 raft.moved().await;
             }
         };
@@ -101,10 +104,7 @@ impl GroupRpc for GroupServer {
 
         let reply = self.on_command(command).await;
 
-        let what = match &reply {
-            Some(reply) => variant_name(reply),
-            None => "no result".to_owned(),
-        };
+        let what = reply_name(reply.as_ref());
         reply_with_stamp(recorder.record(Event::ShardSend { to: caller, shard, what }, None, None));
         reply
     }

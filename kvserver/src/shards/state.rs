@@ -29,11 +29,22 @@ pub(super) struct GroupState {
     applied: Cell<Index>,
     /// What was last recorded for each shard.
     recorded_holdings: RefCell<[Holding; SHARDS]>,
-    /// The handlers that are waiting for a command, with its log entry.
-    waiters: RefCell<Vec<(Vec<u8>, oneshot::Sender<Reply>)>>,
+    waiters: RefCell<Vec<Waiter>>,
 }
 
-/// Returns what a group has of a shard.
+/// A handler that is waiting for a command to be executed.
+struct Waiter {
+    /// The log entry that contains the command.
+    entry: Vec<u8>,
+    reply: oneshot::Sender<Reply>,
+}
+
+/// Returns the log entry for a command that the node `from` has sent.
+pub(super) fn command_entry(from: Node, command: &Command) -> Vec<u8> {
+    [PREFIX, &encode(&(from, command))].concat()
+}
+
+/// Returns a shard's *holding*: whether the group serves or stores it, and a digest of its keys.
 fn observe(group: &Group, shard: Shard) -> Holding {
     let stored = group.held(shard).map(|machine| machine.keys());
     // The key `k3` belongs to shard 3, and so on.
@@ -51,12 +62,14 @@ fn observe(group: &Group, shard: Shard) -> Holding {
     }
 }
 
-/// Returns what a group has of each shard, and the same as a list without the absent shards.
-fn observe_all(group: &Group) -> ([Holding; SHARDS], Vec<(Shard, Holding)>) {
-    let holdings: [Holding; SHARDS] = std::array::from_fn(|shard| observe(group, shard));
+fn observe_all(group: &Group) -> [Holding; SHARDS] {
+    std::array::from_fn(|shard| observe(group, shard))
+}
+
+/// Lists the shards that a group holds, in the form that events use.
+fn present_shards(holdings: [Holding; SHARDS]) -> Vec<(Shard, Holding)> {
     let shards = holdings.into_iter().enumerate();
-    let present = shards.filter(|(_, holding)| holding.status != ShardStatus::Absent).collect();
-    (holdings, present)
+    shards.filter(|(_, holding)| holding.status != ShardStatus::Absent).collect()
 }
 
 impl GroupState {
@@ -81,25 +94,20 @@ impl GroupState {
     }
 
     fn record_restored(&self) {
-        let (holdings, shards) = observe_all(&self.group.borrow());
+        let holdings = observe_all(&self.group.borrow());
         self.recorded_holdings.replace(holdings);
+        let shards = present_shards(holdings);
         let event = Event::ShardsRestored { index: self.applied.get(), shards };
         self.recorder.record(event, None, None);
     }
 
-    /// Returns the log entry for a command, and a receiver for the reply of its next execution on
-    /// this server.
-    pub(super) fn prepare(
-        &self,
-        from: Node,
-        command: &Command,
-    ) -> (Vec<u8>, oneshot::Receiver<Reply>) {
-        let entry = [PREFIX, &encode(&(from, command))].concat();
-        let (waiter, reply) = oneshot::channel();
-        let mut waiting = self.waiters.borrow_mut();
-        waiting.retain(|(_, waiter)| !waiter.is_closed());
-        waiting.push((entry.clone(), waiter));
-        (entry, reply)
+    /// Returns a receiver for the reply from the next execution of this log entry on this server.
+    pub(super) fn await_reply(&self, entry: Vec<u8>) -> oneshot::Receiver<Reply> {
+        let (reply, receiver) = oneshot::channel();
+        let mut waiters = self.waiters.borrow_mut();
+        waiters.retain(|waiter| !waiter.reply.is_closed());
+        waiters.push(Waiter { entry, reply });
+        receiver
     }
 
     /// Returns the size that a snapshot would have.
@@ -107,7 +115,7 @@ impl GroupState {
         self.group.borrow().save_shards().len()
     }
 
-    fn decode(&self, bytes: &[u8]) -> Group {
+    fn load_group(&self, bytes: &[u8]) -> Group {
         let mut group = Group::new(self.me, &self.initial_config);
         group.load_snapshot(bytes);
         group
@@ -128,21 +136,19 @@ impl ShardedState for GroupState {
 
     fn record_entry(&self, index: Index, target: Shard) {
         self.applied.set(index);
-        let (holdings, _) = observe_all(&self.group.borrow());
+        let holdings = observe_all(&self.group.borrow());
         let before = self.recorded_holdings.replace(holdings);
-        let others =
+        let other_changed =
             (0..SHARDS).filter(|shard| *shard != target && holdings[*shard] != before[*shard]);
-        for shard in std::iter::once(target).chain(others) {
+        for shard in std::iter::once(target).chain(other_changed) {
             let event = Event::ShardState { index, shard, holding: holdings[shard] };
             self.recorder.record(event, None, None);
         }
     }
 
     fn execute_command(&self, index: Index, entry: &[u8]) -> bool {
-        let Some(Ok((from, command))) = entry.strip_prefix(PREFIX).map(decode::<(Node, Command)>)
-        else {
-            return false;
-        };
+        let Some(encoded) = entry.strip_prefix(PREFIX) else { return false };
+        let Ok((from, command)) = decode::<(Node, Command)>(encoded) else { return false };
 
         let shard = command.shard;
         let config = command.config;
@@ -154,9 +160,9 @@ impl ShardedState for GroupState {
         self.record_entry(index, shard);
 
         // Reply to the handlers that are waiting for this very entry.
-        for (_, waiter) in self.waiters.borrow_mut().extract_if(.., |(other, _)| other == entry) {
+        for waiter in self.waiters.borrow_mut().extract_if(.., |waiter| waiter.entry == entry) {
             // Sending fails if the handler has given up.
-            let _ = waiter.send(reply.clone());
+            let _ = waiter.reply.send(reply.clone());
         }
         true
     }
@@ -164,13 +170,13 @@ impl ShardedState for GroupState {
     fn save(&self) -> (Index, Vec<u8>) {
         let index = self.applied.get();
         let bytes = self.group.borrow().save_shards();
-        let (_, shards) = observe_all(&self.decode(&bytes));
+        let shards = present_shards(observe_all(&self.load_group(&bytes)));
         self.recorder.record(Event::ShardsSaved { index, shards }, None, None);
         (index, bytes)
     }
 
     fn restore(&self, index: Index, bytes: &[u8]) {
-        self.group.replace(self.decode(bytes));
+        self.group.replace(self.load_group(bytes));
         self.applied.set(index);
         self.record_restored();
     }

@@ -184,11 +184,11 @@ impl Bounds {
     /// # Errors
     /// Returns an error that describes the first invalid bound.
     pub fn parse(text: &str) -> Result<Bounds, BoundsError> {
-        let numbers = KEYS.iter().map(|&(key, default, ..)| (key, default)).collect();
-        let mut bounds = Bounds { name: "own".to_owned(), limits: numbers, disks: Vec::new() };
-        for (number, word) in text.split([' ', ',']).filter(|word| !word.is_empty()).enumerate() {
+        let limits = KEYS.iter().map(|&(key, default, ..)| (key, default)).collect();
+        let mut bounds = Bounds { name: "own".to_owned(), limits, disks: Vec::new() };
+        for (position, word) in text.split([' ', ',']).filter(|word| !word.is_empty()).enumerate() {
             match word.split_once('=') {
-                None if number == 0 => bounds.load_preset(word)?,
+                None if position == 0 => bounds.load_preset(word)?,
                 None => return Err(BoundsError::Syntax(word.to_owned())),
                 Some((key, value)) => bounds.set(key, value)?,
             }
@@ -214,11 +214,11 @@ impl Bounds {
 
     fn load_preset(&mut self, name: &str) -> Result<(), BoundsError> {
         let preset = PRESETS.iter().find(|(preset_name, ..)| *preset_name == name);
-        let (_, _, numbers, disks) =
+        let (_, _, limits, disks) =
             preset.ok_or_else(|| BoundsError::UnknownPreset(name.to_owned()))?;
         self.name = name.to_owned();
         self.disks = disks.iter().map(|line| (*line).to_owned()).collect();
-        for (key, value) in numbers.split(' ').filter_map(|word| word.split_once('=')) {
+        for (key, value) in limits.split(' ').filter_map(|word| word.split_once('=')) {
             self.set(key, value)?;
         }
         Ok(())
@@ -264,8 +264,12 @@ impl Bounds {
 
     /// Returns the step that membership changes leave out.
     pub fn mode(&self) -> Option<UnsafeMode> {
-        let number = self.get("mode").checked_sub(1)?;
-        UnsafeMode::ALL.get(number as usize).copied()
+        match self.get("mode") {
+            1 => Some(UnsafeMode::NoJoint),
+            2 => Some(UnsafeMode::NoNoopBarrier),
+            3 => Some(UnsafeMode::EarlyVote),
+            _ => None,
+        }
     }
 
     /// Returns the first lines of a script within these bounds: the servers and their
@@ -306,8 +310,8 @@ impl fmt::Display for Bounds {
     /// Prints the number of servers and every other bound that differs from its default.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "servers={}", self.get("servers"))?;
-        for (key, default, ..) in KEYS.iter().skip(1) {
-            if self.get(key) != *default {
+        for (key, default, ..) in KEYS {
+            if key != "servers" && self.get(key) != default {
                 write!(f, " {key}={}", self.get(key))?;
             }
         }

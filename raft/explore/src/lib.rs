@@ -34,21 +34,25 @@ use raft::core::UnsafeMode;
 use script_writer::{NotDeterministic, checked_script};
 use search::SearchResult;
 
-/// The histories found by an exploration, as scripts. If one violates a property, the result holds
-/// that history along with the property's name, its source and a description. Otherwise it holds
-/// some sample histories and the last one. `Err(Some(reason))` means that there are too many
-/// states, and `Err(None)` that the core is not deterministic.
+/// The result of an exploration, with its histories as scripts:
+///
+/// - `Ok((scripts, None))`: no violation. The scripts are some samples and the last history.
+/// - `Ok((scripts, Some((property, source, message))))`: the only script violates this property.
+/// - `Err(Some(reason))`: the search stopped at a limit.
+/// - `Err(None)`: the core is not deterministic.
 pub type ExplorationResult =
     Result<(Vec<String>, Option<(String, String, String)>), Option<String>>;
 
-/// The number of states that fit into a test's memory. Beyond it, the report would blame a leak.
+/// The number of states that fit into a test's memory. A larger search would exceed the memory
+/// limit, and the report would wrongly blame a leak in the student's code.
 const MAX_STATES: u64 = 8_000_000;
 
 /// Explores within the bounds. If no violation is found, returns `samples` histories in addition to
 /// the last one.
 pub fn explore(bounds: &Bounds, samples: u32) -> ExplorationResult {
+    let wants_digest = false;
     let (_, result) =
-        search::search(&bounds.with_max_states(MAX_STATES), false, samples, &mut |_| {});
+        search::search(&bounds.with_max_states(MAX_STATES), wants_digest, samples, &mut |_| {});
     match result {
         SearchResult::NoViolation(paths) => {
             let mut scripts = Vec::new();

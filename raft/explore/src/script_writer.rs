@@ -22,7 +22,7 @@ pub struct NotDeterministic;
 /// Returns the script for a history. The properties are checked while it plays.
 pub fn script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterministic> {
     match States::new(bounds) {
-        Ok(states) => write(bounds, states, path).map(|(script, ..)| script),
+        Ok((mut states, mut row)) => replay_history(bounds, &mut states, &mut row, path),
         // A server violated a property at startup, so the preamble is enough to reproduce it.
         Err(_) => Ok(bounds.preamble()),
     }
@@ -32,14 +32,14 @@ pub fn script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterminist
 /// server is in the explored state. If the simulated world ends in a different state, either the
 /// exploration or the simulation is wrong.
 pub fn checked_script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterministic> {
-    let states = States::new(bounds).map_err(|_| NotDeterministic)?;
-    let (mut out, states, row) = write(bounds, states, path)?;
+    let (mut states, mut row) = States::new(bounds).map_err(|_| NotDeterministic)?;
+    let mut out = replay_history(bounds, &mut states, &mut row, path)?;
     for (index, server) in states.servers.iter().enumerate() {
         let View { state, log, .. } = &states.summary(&row, index).view;
         let role = role_word(state.role);
         let name_of =
             |server: Option<Server>| server.map_or("none".to_owned(), |server| server.to_string());
-        let terms: Vec<String> = log.entries.iter().map(|(term, _)| term.to_string()).collect();
+        let terms: Vec<String> = log.entries.iter().map(|entry| entry.term.to_string()).collect();
         out.push_str(&format!(
             "expect {server} role={role} term={} vote={} leader={} log={} commit={} snapshot={} -- \
              The exploration of the same history ended in this state. A core must always behave \
@@ -49,38 +49,38 @@ pub fn checked_script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDet
             name_of(state.leader_id),
             terms.join(","),
             state.commit_index,
-            log.base.0
+            log.base_index
         ));
     }
     Ok(out)
 }
 
-/// Replays a history from the initial row. Returns its script, the state space, and the final row.
-fn write(
+/// Replays a history, and returns its script. Advances `row` from the initial to the final state.
+fn replay_history(
     bounds: &Bounds,
-    (mut states, initial_row): (States, Vec<u32>),
+    states: &mut States,
+    row: &mut Vec<u32>,
     path: &[Action],
-) -> Result<(String, States, Vec<u32>), NotDeterministic> {
+) -> Result<String, NotDeterministic> {
     let mut script_writer = ScriptWriter { lines: Vec::new(), in_flight: Vec::new() };
-    let mut row = initial_row;
     let mut next_row = Vec::new();
     let mut enabled_actions = Vec::new();
     for &action in path {
-        states.actions(&row, &mut enabled_actions);
+        states.actions(row, &mut enabled_actions);
         if !enabled_actions.contains(&action) {
             return Err(NotDeterministic);
         }
-        script_writer.add(&states, &row, action);
-        script_writer.in_flight.extend(states.sent_packets(&row, action));
+        script_writer.add(states, row, action);
+        script_writer.in_flight.extend(states.sent_packets(row, action));
         // A violated property ends the history.
-        if states.next_state(&row, action, &mut next_row).is_err() {
+        if states.next_state(row, action, &mut next_row).is_err() {
             break;
         }
-        std::mem::swap(&mut row, &mut next_row);
+        std::mem::swap(row, &mut next_row);
     }
 
     let lines = script_writer.lines.join("\n");
-    Ok((format!("{}invariants\n\n{lines}\n", bounds.preamble()), states, row))
+    Ok(format!("{}invariants\n\n{lines}\n", bounds.preamble()))
 }
 
 struct ScriptWriter {
@@ -95,17 +95,17 @@ impl ScriptWriter {
         match action {
             Action::Server(index, action) => self.add_server_action(states, row, index, action),
             Action::Deliver(index) => {
-                let number = self.add_message_action("deliver", states, row, index);
-                self.in_flight.remove(number);
+                let position = self.add_message_action("deliver", states, row, index);
+                self.in_flight.remove(position);
             }
             Action::Duplicate(index) => {
                 // The copy got the reply, so no caller waits for the one that stays in flight.
-                let number = self.add_message_action("repeat", states, row, index);
-                self.in_flight[number].tag = Caller::Gone;
+                let position = self.add_message_action("repeat", states, row, index);
+                self.in_flight[position].tag = Caller::Gone;
             }
             Action::Fail(index) => {
-                let number = self.add_message_action("fail", states, row, index);
-                self.in_flight[number].tag = Caller::TimedOut;
+                let position = self.add_message_action("fail", states, row, index);
+                self.in_flight[position].tag = Caller::TimedOut;
             }
         }
     }
@@ -159,14 +159,14 @@ impl ScriptWriter {
             (other.from, other.to, &other.message, is_timed_out(other))
                 == (packet.from, packet.to, &packet.message, is_timed_out(packet))
         };
-        let number = self
+        let position = self
             .in_flight
             .iter()
             .rposition(is_same_message)
             .expect("every message in flight was sent");
 
-        let name = message_name(&self.in_flight, &self.in_flight[number]);
+        let name = message_name(&self.in_flight, &self.in_flight[position]);
         self.lines.push(format!("{verb} {name}"));
-        number
+        position
     }
 }

@@ -90,7 +90,7 @@ struct Search<'a> {
     bounds: &'a Bounds,
     states: States,
     visited: VisitedSet,
-    reached: ExplorationProgress,
+    stats: ExplorationProgress,
     /// The hashes of the observable part of each state, if a digest is requested.
     observable_hashes: Option<FxHashSet<u64>>,
 }
@@ -104,7 +104,7 @@ pub fn search(
     samples: u32,
     progress: &mut dyn FnMut(&ExplorationProgress),
 ) -> (ExplorationProgress, SearchResult) {
-    let (states, first) = match States::new(bounds) {
+    let (states, initial_row) = match States::new(bounds) {
         Ok(states) => states,
         Err(violation) => {
             return (
@@ -114,19 +114,19 @@ pub fn search(
         }
     };
 
-    let reached = ExplorationProgress::default();
-    let observed = digest.then(FxHashSet::default);
+    let stats = ExplorationProgress::default();
+    let observable_hashes = if digest { Some(FxHashSet::default()) } else { None };
     let mut search =
-        Search { bounds, states, visited: VisitedSet::new(), reached, observable_hashes: observed };
-    search.visit(&first, 0);
+        Search { bounds, states, visited: VisitedSet::new(), stats, observable_hashes };
+    search.visit(&initial_row, 0);
     let result = search.run(samples, progress);
 
     search.update_statistics();
     if let Some(observed) = &search.observable_hashes {
         let sum = observed.iter().fold(0, |sum, hash| sum ^ hash);
-        search.reached.observed = Some((observed.len() as u64, format!("{sum:016x}")));
+        search.stats.observed = Some((observed.len() as u64, format!("{sum:016x}")));
     }
-    (search.reached, result)
+    (search.stats, result)
 }
 
 impl Search<'_> {
@@ -136,6 +136,7 @@ impl Search<'_> {
         progress: &mut dyn FnMut(&ExplorationProgress),
     ) -> SearchResult {
         // States are numbered in the order of discovery, so the visited set is also the queue.
+        // The states before `level_end` are at most `depth` actions away from the initial one.
         let mut level_end = 1;
         let mut next = 0;
         let mut actions = Vec::new();
@@ -144,7 +145,7 @@ impl Search<'_> {
 
         while next < self.visited.len() {
             if next == level_end {
-                self.reached.depth += 1;
+                self.stats.depth += 1;
                 level_end = self.visited.len();
                 if let Some(reason) = self.check_depth_limit() {
                     return SearchResult::Unfinished(reason);
@@ -160,23 +161,23 @@ impl Search<'_> {
                     // The action changes nothing.
                     Ok(false) => {}
                     Ok(true) => {
-                        self.reached.steps += 1;
+                        self.stats.steps += 1;
                         self.visit(&successor, next);
                     }
-                    Err(broken) => {
+                    Err(violation) => {
                         let mut path = history(&mut self.states, &self.visited, next);
                         path.push(action);
-                        self.reached.depth = path.len() as u32;
-                        return SearchResult::Counterexample(path, broken);
+                        self.stats.depth = path.len() as u32;
+                        return SearchResult::Counterexample(path, violation);
                     }
                 }
             }
 
             next += 1;
-            self.reached.open = u64::from(self.visited.len() - next);
+            self.stats.open = u64::from(self.visited.len() - next);
             if next.is_multiple_of(PROGRESS_INTERVAL) {
                 self.update_statistics();
-                progress(&self.reached);
+                progress(&self.stats);
             }
             if let Some(reason) = self.check_state_limit() {
                 return SearchResult::Unfinished(reason);
@@ -196,15 +197,14 @@ impl Search<'_> {
     }
 
     fn visit(&mut self, row: &[u32], parent: u32) {
-        if self.visited.add(row, parent)
-            && let Some(observed) = &mut self.observable_hashes
-        {
+        let is_new = self.visited.add(row, parent);
+        if is_new && let Some(observed) = &mut self.observable_hashes {
             observed.insert(self.states.observable(row));
         }
     }
 
     fn check_depth_limit(&self) -> Option<String> {
-        let depth = u64::from(self.reached.depth);
+        let depth = u64::from(self.stats.depth);
         let max_depth = self.bounds.get("depth");
         if max_depth == 0 || depth < max_depth {
             return None;
@@ -214,20 +214,19 @@ impl Search<'_> {
 
     fn check_state_limit(&self) -> Option<String> {
         let states = self.visited.len();
-        if u64::from(states) < self.bounds.get("states") || self.reached.open == 0 {
+        if u64::from(states) < self.bounds.get("states") || self.stats.open == 0 {
             return None;
         }
         Some(format!(
             "the search stopped at {states} states; all histories of up to {} actions were \
              covered, but not longer ones",
-            self.reached.depth
+            self.stats.depth
         ))
     }
 
     fn update_statistics(&mut self) {
-        self.reached.states = u64::from(self.visited.len());
-        (self.reached.servers, self.reached.messages, self.reached.changes) =
-            self.states.interned_counts();
+        self.stats.states = u64::from(self.visited.len());
+        self.states.report_counts(&mut self.stats);
     }
 }
 
@@ -241,11 +240,13 @@ fn history(states: &mut States, visited: &VisitedSet, mut number: u32) -> Vec<Ac
         let parent = visited.parents[number as usize];
         let row = visited.row(parent).to_vec();
         states.actions(&row, &mut actions);
-        let action = actions.iter().copied().find(|action| {
-            states.next_state(&row, *action, &mut successor).is_ok_and(|changed| changed)
-                && successor == visited.row(number)
-        });
-        path.extend(action);
+        for &action in &actions {
+            let has_changed = states.next_state(&row, action, &mut successor) == Ok(true);
+            if has_changed && successor == visited.row(number) {
+                path.push(action);
+                break;
+            }
+        }
         number = parent;
     }
     path.reverse();

@@ -94,9 +94,9 @@ pub(crate) struct ServerContext<'a> {
 }
 
 /// A server that is handling an event.
-struct EventContext<'a> {
+struct EventHandler<'a> {
     context: ServerContext<'a>,
-    out: Outcome,
+    outcome: Outcome,
 }
 
 impl ServerState {
@@ -111,11 +111,9 @@ impl ServerState {
             delivered_index: 0,
         };
 
-        let mut context =
-            EventContext { context, out: Outcome { server, sent: Vec::new(), violation: None } };
-        context.perform(effects);
-        context.out.server.core.prepare_comparison();
-        context.out
+        let mut handler = EventHandler::new(context, server);
+        handler.perform(effects);
+        handler.into_outcome()
     }
 
     /// Returns the result of an event.
@@ -123,11 +121,9 @@ impl ServerState {
         if let Event::Crash(keep) = event {
             return ServerState::start(context, self.io.disk_after_crash(*keep));
         }
-        let out = Outcome { server: self.clone(), sent: Vec::new(), violation: None };
-        let mut context = EventContext { context, out };
-        context.run(event);
-        context.out.server.core.prepare_comparison();
-        context.out
+        let mut handler = EventHandler::new(context, self.clone());
+        handler.run(event);
+        handler.into_outcome()
     }
 
     /// Returns the callers that are still waiting for a reply from this server.
@@ -146,9 +142,18 @@ impl ServerState {
     }
 }
 
-impl EventContext<'_> {
+impl<'a> EventHandler<'a> {
+    fn new(context: ServerContext<'a>, server: ServerState) -> Self {
+        EventHandler { context, outcome: Outcome { server, sent: Vec::new(), violation: None } }
+    }
+
+    fn into_outcome(self) -> Outcome {
+        self.outcome.server.core.prepare_comparison();
+        self.outcome
+    }
+
     fn run(&mut self, event: &Event<'_>) {
-        let server = &mut self.out.server;
+        let server = &mut self.outcome.server;
         match event {
             Event::Arrives(packet) => self.receive(packet),
             Event::Fails(packet) => self.step(Packet::clone(packet).into_failure()),
@@ -183,7 +188,7 @@ impl EventContext<'_> {
 
     /// Passes a message to the core. A request gets the lowest call number that is not in use.
     fn receive(&mut self, packet: &Packet) {
-        let io = &mut self.out.server.io;
+        let io = &mut self.outcome.server.io;
         let free_call = (0..).find(|call| !io.calls.contains_key(call)).unwrap_or(0);
         let input = io.receive(packet.clone(), free_call, packet.tag == Caller::TimedOut);
         self.step(input);
@@ -191,7 +196,7 @@ impl EventContext<'_> {
 
     fn step(&mut self, input: Input) {
         let me = self.context.me;
-        let ServerState { core, io, .. } = &mut self.out.server;
+        let ServerState { core, io, .. } = &mut self.outcome.server;
         let before = core.state();
         let effects = io.checked_step(me, core, |core, effects| core.step(input, effects));
         let after = core.state();
@@ -209,9 +214,9 @@ impl EventContext<'_> {
 
     /// Performs a step's effects. Messages are held back until the writes before them are durable.
     fn perform(&mut self, effects: Vec<Effect>) {
-        let earlier_writes = self.out.server.io.unsynced().len();
+        let earlier_writes = self.outcome.server.io.unsynced().len();
         for effect in effects {
-            let server = &mut self.out.server;
+            let server = &mut self.outcome.server;
             match effect {
                 Effect::SetTimer(timer, _) => drop(server.timers.insert(timer, ())),
                 Effect::StopTimer(timer) => drop(server.timers.remove(&timer)),
@@ -233,16 +238,16 @@ impl EventContext<'_> {
             }
         }
 
-        let writes = self.out.server.io.unsynced().len();
+        let writes = self.outcome.server.io.unsynced().len();
         if writes > earlier_writes {
-            self.out.server.sync_points.push(writes);
+            self.outcome.server.sync_points.push(writes);
         }
     }
 
     fn record_delivery(&mut self, index: Index) {
-        let before = self.out.server.delivered_index;
+        let before = self.outcome.server.delivered_index;
         if index > before {
-            self.out.server.delivered_index = index;
+            self.outcome.server.delivered_index = index;
         } else {
             let message =
                 format!("{} delivered entry {index} after entry {before}", self.context.me);
@@ -252,7 +257,7 @@ impl EventContext<'_> {
 
     fn record_restore(&mut self, snap: &Snap) {
         let index = snap.index;
-        self.out.server.delivered_index = index;
+        self.outcome.server.delivered_index = index;
         if snap.data != snapshot_data(index).as_bytes() {
             let me = self.context.me;
             let data = String::from_utf8_lossy(&snap.data);
@@ -264,7 +269,7 @@ impl EventContext<'_> {
 
     /// Completes a sync of the first `writes` writes.
     fn sync(&mut self, writes: usize) {
-        let server = &mut self.out.server;
+        let server = &mut self.outcome.server;
         let durable = server.io.sync(writes);
         server.sync_points.retain(|point| *point > writes);
         for point in &mut server.sync_points {
@@ -272,24 +277,24 @@ impl EventContext<'_> {
         }
 
         self.step(Input::Written(durable));
-        while let Some(effect) = self.out.server.io.release.pop() {
+        while let Some(effect) = self.outcome.server.io.release.pop() {
             self.send(effect);
         }
     }
 
     fn send(&mut self, effect: Effect) {
-        let io = &mut self.out.server.io;
+        let io = &mut self.outcome.server.io;
         let Some(packet) = io.packet(self.context.me, effect) else { return };
         if self.context.config.durability == Durability::Real
             && let Some(message) = unsupported_claim(&io.disk, &packet)
         {
             self.report_violation("honest messages", "Figure 2", message);
         }
-        self.out.sent.push(packet);
+        self.outcome.sent.push(packet);
     }
 
     fn report_violation(&mut self, property: &'static str, source: &'static str, message: String) {
-        self.out.violation.get_or_insert(PropertyViolation { property, source, message });
+        self.outcome.violation.get_or_insert(PropertyViolation { property, source, message });
     }
 }
 

@@ -51,23 +51,48 @@ const BUDGET_OFFSET: usize = 0;
 const HISTORY_OFFSET: usize = 2;
 const SERVERS_OFFSET: usize = 3;
 
-/// The kinds of action that have a limit. The budget has four bits for each, in this order.
-#[rustfmt::skip]
-const BUDGETS: [&str; 11] = [
-    "timeouts", "heartbeats", "checks", "proposals", "snapshots", "crashes", "duplicates", "failures",
-    "changes", "transfers", "waits",
+/// A kind of action that has a limit. The budget has a counter of four bits for each.
+#[derive(Clone, Copy)]
+enum Budget {
+    ElectionTimeouts,
+    Heartbeats,
+    QuorumChecks,
+    Proposals,
+    Snapshots,
+    Crashes,
+    Duplicates,
+    Failures,
+    Changes,
+    Transfers,
+    ChangeTimeouts,
+}
+
+/// The bound that gives each counter its initial value.
+const BUDGET_BOUNDS: [(Budget, &str); 11] = [
+    (Budget::ElectionTimeouts, "timeouts"),
+    (Budget::Heartbeats, "heartbeats"),
+    (Budget::QuorumChecks, "checks"),
+    (Budget::Proposals, "proposals"),
+    (Budget::Snapshots, "snapshots"),
+    (Budget::Crashes, "crashes"),
+    (Budget::Duplicates, "duplicates"),
+    (Budget::Failures, "failures"),
+    (Budget::Changes, "changes"),
+    (Budget::Transfers, "transfers"),
+    (Budget::ChangeTimeouts, "waits"),
 ];
-const ELECTION_TIMEOUTS: usize = 0;
-const HEARTBEATS: usize = 1;
-const QUORUM_CHECKS: usize = 2;
-const PROPOSALS: usize = 3;
-const SNAPSHOTS: usize = 4;
-const CRASHES: usize = 5;
-const DUPLICATES: usize = 6;
-const FAILURES: usize = 7;
-const CHANGES: usize = 8;
-const TRANSFERS: usize = 9;
-const CHANGE_TIMEOUTS: usize = 10;
+
+impl Budget {
+    /// Returns the position in a row of the number that holds this counter, one of eight.
+    fn offset(self) -> usize {
+        BUDGET_OFFSET + self as usize / 8
+    }
+
+    /// Returns the position of the counter's lowest bit in that number.
+    fn shift(self) -> usize {
+        4 * (self as usize % 8)
+    }
+}
 
 /// All server states and messages found so far, and the bounds.
 pub(crate) struct States {
@@ -129,10 +154,9 @@ impl States {
         let (saved, commit_index) = bounds.initial_disks();
         self.histories.insert(History::from_disks(&saved, commit_index));
 
-        // Pack the limits into the budget: four bits each, and so eight to a number.
         let mut row = vec![0; SERVERS_OFFSET];
-        for (index, key) in BUDGETS.iter().enumerate() {
-            row[BUDGET_OFFSET + index / 8] |= (bounds.get(key) as u32) << (4 * (index % 8));
+        for (budget, key) in BUDGET_BOUNDS {
+            row[budget.offset()] |= (bounds.get(key) as u32) << budget.shift();
         }
 
         for server in self.servers.clone() {
@@ -150,9 +174,11 @@ impl States {
         ServerContext { me, config: &self.config }
     }
 
-    /// Returns the counts of distinct server states, messages and transitions so far.
-    pub(crate) fn interned_counts(&self) -> (u64, u64, u64) {
-        (self.server_states.len() as u64, self.packets.len() as u64, self.transitions.len() as u64)
+    /// Writes the counts of distinct server states, messages and transitions so far to `stats`.
+    pub(crate) fn report_counts(&self, stats: &mut scenario::ExplorationProgress) {
+        stats.servers = self.server_states.len() as u64;
+        stats.messages = self.packets.len() as u64;
+        stats.changes = self.transitions.len() as u64;
     }
 
     /// Returns a hash of the observable part of a state: the servers' states, their disks, and the
@@ -194,25 +220,25 @@ impl States {
     fn server_actions(&self, row: &[u32], index: u8, mut add: impl FnMut(ServerAction)) {
         let summary = self.summary(row, index as usize);
         for timer in &summary.timers {
-            if remaining(row, timer_budget_index(*timer)) > 0 {
+            if remaining(row, timer_budget(*timer)) > 0 {
                 add(ServerAction::Timer(*timer));
             }
         }
 
         // Requests from the service and from administrators.
         let is_leader = summary.view.leader_term().is_some();
-        if is_leader && remaining(row, PROPOSALS) > 0 && self.config.replicate {
+        if is_leader && remaining(row, Budget::Proposals) > 0 && self.config.replicate {
             add(ServerAction::Propose);
         }
-        if summary.can_snapshot && remaining(row, SNAPSHOTS) > 0 {
+        if summary.can_snapshot && remaining(row, Budget::Snapshots) > 0 {
             add(ServerAction::Snapshot);
         }
-        if is_leader && remaining(row, CHANGES) > 0 {
+        if is_leader && remaining(row, Budget::Changes) > 0 {
             for voters in self.changes(summary) {
                 add(ServerAction::Change(voters));
             }
         }
-        if is_leader && remaining(row, TRANSFERS) > 0 {
+        if is_leader && remaining(row, Budget::Transfers) > 0 {
             for to in 0..self.servers.len() as u8 {
                 add(ServerAction::Transfer(to));
             }
@@ -222,7 +248,7 @@ impl States {
         for writes in &summary.sync_points {
             add(ServerAction::Sync(*writes as u8));
         }
-        if remaining(row, CRASHES) > 0 {
+        if remaining(row, Budget::Crashes) > 0 {
             for keep in 0..=summary.unsynced_count {
                 add(ServerAction::Crash(keep as u8));
             }
@@ -235,10 +261,12 @@ impl States {
             let index = index as u8;
             let packet = self.packet(*number);
             out.push(Action::Deliver(index));
-            if remaining(row, DUPLICATES) > 0 && matches!(packet.message, Message::Request(_)) {
+            if remaining(row, Budget::Duplicates) > 0
+                && matches!(packet.message, Message::Request(_))
+            {
                 out.push(Action::Duplicate(index));
             }
-            if remaining(row, FAILURES) > 0
+            if remaining(row, Budget::Failures) > 0
                 && packet.tag == Caller::Waiting
                 && packet.message.request().replicates()
             {
@@ -257,7 +285,7 @@ impl States {
         action: Action,
         next: &mut Vec<u32>,
     ) -> Result<bool, PropertyViolation> {
-        let (server, key) = self.event_of(row, action, next);
+        let (server, key) = self.begin_action(row, action, next);
         let before = row[SERVERS_OFFSET + server];
         let transition = self.transition(before, server, key);
         if let Some(violation) = &transition.violation {
@@ -284,38 +312,43 @@ impl States {
 
     /// Returns all messages that a server sends because of the action.
     pub(crate) fn sent_packets(&mut self, row: &[u32], action: Action) -> Vec<Packet> {
-        let (server, key) = self.event_of(row, action, &mut Vec::new());
+        let (server, key) = self.begin_action(row, action, &mut Vec::new());
         let sent = self.transition(row[SERVERS_OFFSET + server], server, key).sent.clone();
         sent.iter().map(|number| self.packet(*number).clone()).collect()
     }
 
-    /// Returns the server that the action affects, and the corresponding event. Writes the state to
-    /// `next` without applying the event to that server or adding the messages that it sends.
-    fn event_of(&mut self, row: &[u32], action: Action, next: &mut Vec<u32>) -> (usize, EventKey) {
+    /// Copies the state to `next`, and applies the action's effect on the budget and the network.
+    /// Returns the position of the server that the action affects, and the event for that server.
+    fn begin_action(
+        &mut self,
+        row: &[u32],
+        action: Action,
+        next: &mut Vec<u32>,
+    ) -> (usize, EventKey) {
         next.clear();
         next.extend_from_slice(row);
         match action {
             Action::Server(server, action) => {
                 match action {
-                    ServerAction::Timer(timer) => spend(next, timer_budget_index(timer)),
-                    ServerAction::Propose => spend(next, PROPOSALS),
-                    ServerAction::Snapshot => spend(next, SNAPSHOTS),
-                    ServerAction::Change(_) => spend(next, CHANGES),
-                    ServerAction::Transfer(_) => spend(next, TRANSFERS),
-                    ServerAction::Crash(_) => spend(next, CRASHES),
+                    ServerAction::Timer(timer) => spend(next, timer_budget(timer)),
+                    ServerAction::Propose => spend(next, Budget::Proposals),
+                    ServerAction::Snapshot => spend(next, Budget::Snapshots),
+                    ServerAction::Change(_) => spend(next, Budget::Changes),
+                    ServerAction::Transfer(_) => spend(next, Budget::Transfers),
+                    ServerAction::Crash(_) => spend(next, Budget::Crashes),
                     ServerAction::Sync(_) => {}
                 }
                 (server as usize, EventKey::Server(action))
             }
             Action::Deliver(index) | Action::Duplicate(index) | Action::Fail(index) => {
-                self.message_event(next, action, index)
+                self.begin_message_action(next, action, index)
             }
         }
     }
 
-    /// Like [`event_of`](States::event_of), for an action on a message. Removes the message from
-    /// those in flight unless the action keeps it there.
-    fn message_event(
+    /// Like [`begin_action`](States::begin_action), for an action on a message. Removes the message
+    /// from those in flight unless the action keeps it there.
+    fn begin_message_action(
         &mut self,
         next: &mut Vec<u32>,
         action: Action,
@@ -326,17 +359,17 @@ impl States {
         let to = self.packet(number).to;
         match action {
             Action::Fail(_) => {
-                spend(next, FAILURES);
+                spend(next, Budget::Failures);
                 let timed_out_packet =
                     Packet { tag: Caller::TimedOut, ..self.packet(number).clone() };
                 let caller = timed_out_packet.caller();
-                next[offset] = self.packets.insert_full(timed_out_packet).0 as u32;
+                next[offset] = self.intern_packet(timed_out_packet);
                 (self.index_of(caller), EventKey::Fails(number))
             }
             Action::Duplicate(_) => {
-                spend(next, DUPLICATES);
+                spend(next, Budget::Duplicates);
                 let copy = Packet { tag: Caller::Gone, ..self.packet(number).clone() };
-                next[offset] = self.packets.insert_full(copy).0 as u32;
+                next[offset] = self.intern_packet(copy);
                 (self.index_of(to), EventKey::Arrives(number))
             }
             Action::Deliver(_) | Action::Server(..) => {
@@ -414,7 +447,7 @@ impl States {
         if is_new {
             self.summaries.push(Summary::new(&self.server_states[number], &self.config));
         }
-        let sent = outcome.sent.into_iter().map(|packet| self.packets.insert_full(packet).0 as u32);
+        let sent = outcome.sent.into_iter().map(|packet| self.intern_packet(packet));
         let sent: Box<[u32]> = sent.collect();
         let deliverable = sent.iter().copied().filter(|number| self.can_arrive(*number)).collect();
         Transition {
@@ -423,6 +456,12 @@ impl States {
             deliverable,
             violation: outcome.violation.map(Box::new),
         }
+    }
+
+    /// Returns the number of a message, and assigns one if the message is new.
+    fn intern_packet(&mut self, packet: Packet) -> u32 {
+        let (number, _) = self.packets.insert_full(packet);
+        number as u32
     }
 
     /// Returns whether a message can ever arrive. Replies are undeliverable if no caller is
@@ -440,9 +479,9 @@ impl States {
     fn send(&self, next: &mut Vec<u32>, number: u32) {
         // The messages in flight are sorted by link, and within a link by age.
         let link_of = |number: u32| (self.packet(number).from, self.packet(number).to);
-        let first = SERVERS_OFFSET + self.servers.len();
-        let start =
-            first + next[first..].partition_point(|other| link_of(*other) < link_of(number));
+        let packets_offset = SERVERS_OFFSET + self.servers.len();
+        let start = packets_offset
+            + next[packets_offset..].partition_point(|other| link_of(*other) < link_of(number));
         let end = start + next[start..].partition_point(|other| link_of(*other) == link_of(number));
         next.insert(end, number);
         if end - start >= self.link_capacity {
@@ -454,14 +493,14 @@ impl States {
     /// that it is no longer waiting.
     fn handle_crash(&mut self, next: &mut Vec<u32>, server: usize) {
         let crashed = self.servers[server];
-        let first = SERVERS_OFFSET + self.servers.len();
-        for index in (first..next.len()).rev() {
+        let packets_offset = SERVERS_OFFSET + self.servers.len();
+        for index in (packets_offset..next.len()).rev() {
             let packet = self.packet(next[index]);
             match packet.message {
                 Message::Reply(..) if packet.to == crashed => drop(next.remove(index)),
                 Message::Request(_) if packet.from == crashed => {
                     let orphan = Packet { tag: Caller::Gone, ..packet.clone() };
-                    next[index] = self.packets.insert_full(orphan).0 as u32;
+                    next[index] = self.intern_packet(orphan);
                 }
                 _ => {}
             }
@@ -495,29 +534,29 @@ impl States {
         }
         let mut history = self.histories[next[HISTORY_OFFSET] as usize].clone();
         change.check(&mut history)?;
-        next[HISTORY_OFFSET] = self.histories.insert_full(history).0 as u32;
+        let (number, _) = self.histories.insert_full(history);
+        next[HISTORY_OFFSET] = number as u32;
         Ok(())
     }
 }
 
-fn timer_budget_index(timer: Timer) -> usize {
+fn timer_budget(timer: Timer) -> Budget {
     match timer {
-        Timer::Election => ELECTION_TIMEOUTS,
-        Timer::Heartbeat => HEARTBEATS,
-        Timer::Quorum => QUORUM_CHECKS,
-        Timer::CatchUp | Timer::Transfer => CHANGE_TIMEOUTS,
+        Timer::Election => Budget::ElectionTimeouts,
+        Timer::Heartbeat => Budget::Heartbeats,
+        Timer::Quorum => Budget::QuorumChecks,
+        Timer::CatchUp | Timer::Transfer => Budget::ChangeTimeouts,
     }
 }
 
-/// Returns how many more actions of a kind are allowed. Each number of the budget holds eight
-/// counts of four bits.
-fn remaining(row: &[u32], index: usize) -> u32 {
-    row[BUDGET_OFFSET + index / 8] >> (4 * (index % 8)) & 15
+/// Returns how many more actions of a kind are allowed.
+fn remaining(row: &[u32], budget: Budget) -> u32 {
+    (row[budget.offset()] >> budget.shift()) & 0b1111
 }
 
 /// Counts one action of a kind against the budget.
-fn spend(row: &mut [u32], index: usize) {
-    row[BUDGET_OFFSET + index / 8] -= 1 << (4 * (index % 8));
+fn spend(row: &mut [u32], budget: Budget) {
+    row[budget.offset()] -= 1 << budget.shift();
 }
 
 fn panic_violation(abort: scenario::Abort) -> PropertyViolation {

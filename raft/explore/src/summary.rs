@@ -31,7 +31,7 @@ impl Summary {
     pub(crate) fn new(server: &ServerState, config: &Config) -> Summary {
         let view = View::from_core(&*server.core, &server.io.disk, config);
         Summary {
-            can_snapshot: server.delivered_index > view.log.base.0,
+            can_snapshot: server.delivered_index > view.log.base_index,
             view,
             delivered_index: server.delivered_index,
             timers: server.timers.iter().map(|(timer, ())| *timer).collect(),

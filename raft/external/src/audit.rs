@@ -23,7 +23,7 @@ use std::rc::Rc;
 
 /// The number of latest incarnations that are replayed after a failed run.
 const MAX_AFTER_FAILURE: usize = 10;
-/// The largest sample. It applies to `--apart`.
+/// The size of the sample when all incarnations are requested, as with `--apart`.
 const MAX_SAMPLE: usize = 64;
 
 /// One server, from a start to a crash.
@@ -41,8 +41,14 @@ struct Candidates {
     /// The number of incarnations that have ended.
     count: u64,
     latest: VecDeque<Rc<Incarnation>>,
-    /// A random sample, sorted by each incarnation's random rank.
-    sample: Vec<(f64, Rc<Incarnation>)>,
+    /// A random sample, sorted by rank.
+    sample: Vec<RankedIncarnation>,
+}
+
+struct RankedIncarnation {
+    /// A pseudo-random number. The sample consists of the lowest ones.
+    rank: f64,
+    incarnation: Rc<Incarnation>,
 }
 
 thread_local! {
@@ -101,8 +107,8 @@ impl Incarnation {
         let is_repeatable = self.replay_alone()?.is_some_and(|second| {
             second.step == first.step && second.replayed.digest == first.replayed.digest
         });
-        let expected = if is_repeatable { SHARED_STATE_ADVICE } else { NONDETERMINISM_ADVICE };
-        Err(first.describe("when it was replayed alone in a new process", expected))
+        let advice = if is_repeatable { SHARED_STATE_ADVICE } else { NONDETERMINISM_ADVICE };
+        Err(first.describe("when it was replayed alone in a new process", advice))
     }
 }
 
@@ -123,10 +129,10 @@ impl Difference {
         self.describe("when a new server was given the same lines", COPY_ADVICE)
     }
 
-    fn describe(&self, circumstances: &str, expected: &'static str) -> Breach {
+    fn describe(&self, circumstances: &str, advice: &'static str) -> Breach {
         let Difference { me, step, original, replayed } = self;
         let sentence = format!("{me} answered differently {circumstances}, first in step {step}.");
-        original.breach(sentence, expected).quoting("replayed", &replayed.answer)
+        original.breach(sentence, advice).quoting("replayed", &replayed.answer)
     }
 }
 
@@ -153,8 +159,8 @@ impl Candidates {
         let uniform = hasher.finish() as f64 / u64::MAX as f64;
         let rank = -uniform.ln() / steps as f64;
 
-        let position = self.sample.partition_point(|(other, _)| *other < rank);
-        self.sample.insert(position, (rank, incarnation));
+        let position = self.sample.partition_point(|other| other.rank < rank);
+        self.sample.insert(position, RankedIncarnation { rank, incarnation });
         self.sample.truncate(MAX_SAMPLE);
     }
 }
@@ -168,6 +174,7 @@ pub(crate) fn review(run: &FinishedRun) -> Option<Ending> {
 
     let sample_size = match external::sample() {
         Sample::All => MAX_SAMPLE,
+        // In the grader, a seeded test needs fewer replays per run, because it has many runs.
         Sample::Secret(_) if run.is_seeded => 1,
         Sample::Secret(_) => 4,
         // For students, check one seed per test. Shared state usually shows in any run.
@@ -181,7 +188,7 @@ pub(crate) fn review(run: &FinishedRun) -> Option<Ending> {
     if run.has_failed {
         chosen.extend(candidates.latest);
     }
-    let sample = candidates.sample.iter().map(|(_, incarnation)| incarnation);
+    let sample = candidates.sample.iter().map(|ranked| &ranked.incarnation);
     chosen.extend(sample.clone().take(sample_size).cloned());
     let restarted = sample.filter(|incarnation| incarnation.is_restarted);
     chosen.extend(restarted.take(sample_size).cloned());

@@ -44,16 +44,18 @@ pub(crate) fn release_process() {
 
 /// A server inside a process of the program, identified by the IDs of both.
 struct Instance {
-    process: u64,
+    process_id: u64,
     id: u64,
 }
 
 impl Drop for Instance {
     fn drop(&mut self) {
-        // This may run during a panic or while the thread ends, so `stop` is sent later.
+        // Only note the ID, because this may run during a panic or while the thread ends. The
+        // `stop` line is sent before the process's next line.
         let _ = PROCESS.try_with(|process| {
             if let Ok(mut process) = process.try_borrow_mut()
-                && let Some(process) = process.as_mut().filter(|process| process.id == self.process)
+                && let Some(process) =
+                    process.as_mut().filter(|process| process.id == self.process_id)
             {
                 process.unused_servers.push(self.id);
             }
@@ -125,7 +127,8 @@ impl Core {
 
         for effect in answer.effects {
             match self.convert(effect, input) {
-                Ok(effect) => out.extend(effect),
+                Ok(Some(effect)) => out.push(effect),
+                Ok(None) => {}
                 Err(Misplaced { effect, line_type }) => {
                     let sentence =
                         format!("The core's answer has `{effect}` without a `{line_type}`.");
@@ -181,8 +184,8 @@ impl Core {
                 Effect::SetTimer(timer.into(), min_ms..=max_ms)
             }
             (wire::Effect::StopTimer { timer }, _) => Effect::StopTimer(timer.into()),
-            (wire::Effect::Apply { index, term, command }, _) => {
-                Effect::Apply { index, term, command: command.0 }
+            (wire::Effect::Apply { index, term, command: wire::Bytes(command) }, _) => {
+                Effect::Apply { index, term, command }
             }
             (wire::Effect::Restore { snapshot }, _) => {
                 let snap = Snap::from(snapshot);
@@ -247,7 +250,7 @@ impl Core {
 
         // The server needs a new instance if it has none in this process, or if the line would
         // change one that it shares with a copy.
-        let current = self.instance.take().filter(|instance| instance.process == process.id);
+        let current = self.instance.take().filter(|instance| instance.process_id == process.id);
         let instance = match current {
             Some(instance) if Rc::strong_count(&instance) == 1 || matches!(line, Line::Inspect) => {
                 instance
@@ -280,7 +283,7 @@ impl Core {
         if !is_copied && let Some(difference) = self.incarnation.replay(process, id)? {
             return Err(difference.in_same_process());
         }
-        Ok(Rc::new(Instance { process: process.id, id }))
+        Ok(Rc::new(Instance { process_id: process.id, id }))
     }
 
     fn inspect(&self) -> Result<Value, Breach> {
@@ -361,7 +364,8 @@ impl Drop for Core {
 /// Writes the fields as a derived implementation would, because reports parse that form.
 impl fmt::Debug for Core {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // A report without fields is better than a run that ends differently when it is repeated.
+        // Show no fields after a breach, instead of ending the run. A run that is repeated for its
+        // report must end in the same way as the original.
         let fields = self.inspect().unwrap_or(Value::Null);
         write!(out, "Core {:?}", DebugJson(&fields))
     }

@@ -14,6 +14,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// A report quotes this much of a line.
 const MAX_QUOTE_BYTES: usize = 480;
+/// A report quotes this many bytes before a mistake that is further into the answer.
+const CONTEXT_BYTES: usize = 160;
 /// A report quotes this many lines from the start of standard error, and from its end.
 const FIRST_ERROR_LINES: usize = 8;
 const LAST_ERROR_LINES: usize = 4;
@@ -33,26 +35,23 @@ pub(crate) struct Exchange {
 
 /// A breach of the protocol.
 pub(crate) struct Breach {
+    /// What the program did.
     sentence: String,
-    expected: &'static str,
+    /// What it should do instead.
+    advice: &'static str,
     quotes: Vec<Quote>,
     /// Whether the machine could have caused it, for example by running out of memory.
     may_be_machine_fault: bool,
     /// All that the program has written to standard error in this exchange.
-    errors: String,
+    stderr: String,
 }
 
 impl Exchange {
     /// Returns a breach that quotes this exchange.
-    pub(crate) fn breach(&self, sentence: String, expected: &'static str) -> Breach {
+    pub(crate) fn breach(&self, sentence: String, advice: &'static str) -> Breach {
         let quotes = vec![Quote::new("sent", excerpt(&self.line))];
-        let breach = Breach {
-            sentence,
-            expected,
-            quotes,
-            may_be_machine_fault: false,
-            errors: String::new(),
-        };
+        let breach =
+            Breach { sentence, advice, quotes, may_be_machine_fault: false, stderr: String::new() };
         breach.quoting("answer", &self.answer)
     }
 
@@ -79,7 +78,7 @@ impl Breach {
         if self.may_be_machine_fault && !external::is_retry() {
             external::give_up(self.sentence);
         }
-        external::breach(self.sentence, self.expected, &self.quotes)
+        external::breach(self.sentence, self.advice, &self.quotes)
     }
 
     /// Names the server that the line was about.
@@ -96,7 +95,7 @@ impl Breach {
     /// Ends the run. After an exit, first adds the program's standard error to the trace.
     pub(crate) fn end_run(self) -> ! {
         if self.is_final_exit() {
-            labrpc::print(format_args!("{}", self.errors), true);
+            labrpc::print(format_args!("{}", self.stderr), true);
         }
         external::end_run(self.into_ending())
     }
@@ -117,6 +116,7 @@ pub(crate) fn start_process() -> Result<Process, Breach> {
     if let Err(breach) = &result
         && matches!(external::sample(), external::Sample::Secret(_))
     {
+        // Skip the first quote, which is the `hello` line that the kit has sent.
         let details: Vec<&str> = breach.quotes.iter().skip(1).map(Quote::text).collect();
         external::give_up(format!(
             "Cannot start Python. {} {}",
@@ -157,7 +157,7 @@ pub(crate) fn ask(
     };
     let mut bytes = Vec::with_capacity(512);
     let result = process.exchange(&full_line, &mut bytes);
-    let errors = process.take_errors();
+    let stderr = process.take_stderr();
 
     // Keep a little more than a report quotes, so that `excerpt` can tell that there was more.
     let start = &bytes[..bytes.len().min(MAX_QUOTE_BYTES + 4)];
@@ -170,15 +170,15 @@ pub(crate) fn ask(
         }
         Err(reason) => Err(unanswered(&exchange, reason)),
     };
-    let mut answer: Answer = parsed.map_err(|breach| with_errors(breach, errors.clone()))?;
+    let mut answer: Answer = parsed.map_err(|breach| with_stderr(breach, stderr.clone()))?;
 
     // Hash what the answer means, so that a replay can be compared with it.
     sort_sends(&mut answer.effects);
     let mut hasher = DefaultHasher::new();
     (&answer.effects, &answer.state, &answer.error).hash(&mut hasher);
     exchange.digest = hasher.finish();
-    if !errors.is_empty() {
-        answer.printed = Some(answer.printed.unwrap_or_default() + &errors);
+    if !stderr.is_empty() {
+        answer.printed = Some(answer.printed.unwrap_or_default() + &stderr);
     }
     Ok((exchange, answer))
 }
@@ -204,17 +204,17 @@ fn malformed(exchange: &Exchange, bytes: &[u8], error: serde_json::Error) -> Bre
         return breach;
     }
     let end = error.column().min(bytes.len());
-    breach.quoting("at", &String::from_utf8_lossy(&bytes[end.saturating_sub(160)..end]))
+    breach.quoting("at", &String::from_utf8_lossy(&bytes[end.saturating_sub(CONTEXT_BYTES)..end]))
 }
 
 /// Reports a line that got no answer.
 fn unanswered(exchange: &Exchange, reason: NoAnswer) -> Breach {
     let line_type = line_type(&exchange.line);
-    let (what, expected) = match reason {
+    let (what, advice) = match reason {
         NoAnswer::Exited(status) => {
             let status = status.map_or_else(String::new, |status| format!(" ({status})"));
-            let expected = "It should keep answering lines until its standard input ends.";
-            (format!("ended{status}"), expected)
+            let advice = "It should keep answering lines until its standard input ends.";
+            (format!("ended{status}"), advice)
         }
         NoAnswer::Stopped(Hang::Loop) => (
             "used up its CPU time".to_owned(),
@@ -235,12 +235,13 @@ fn unanswered(exchange: &Exchange, reason: NoAnswer) -> Breach {
     };
     let sentence = format!("The core {what} before it had answered `{line_type}`.");
     let may_be_machine_fault = matches!(reason, NoAnswer::Exited(_));
-    Breach { may_be_machine_fault, ..exchange.breach(sentence, expected) }
+    Breach { may_be_machine_fault, ..exchange.breach(sentence, advice) }
 }
 
-/// Quotes standard error. Python says why it stopped at the end, and Go at the start.
-fn with_errors(mut breach: Breach, errors: String) -> Breach {
-    let mut lines: Vec<&str> = errors.lines().filter(|line| !line.trim().is_empty()).collect();
+/// Quotes the first and the last lines of standard error. Both are needed: Go prints the reason for
+/// a crash first, and Python prints it last.
+fn with_stderr(mut breach: Breach, stderr: String) -> Breach {
+    let mut lines: Vec<&str> = stderr.lines().filter(|line| !line.trim().is_empty()).collect();
     lines.dedup();
     if lines.len() > FIRST_ERROR_LINES + LAST_ERROR_LINES {
         lines.splice(FIRST_ERROR_LINES..lines.len() - LAST_ERROR_LINES, ["…"]);
@@ -248,7 +249,7 @@ fn with_errors(mut breach: Breach, errors: String) -> Breach {
     for (number, line) in lines.into_iter().enumerate() {
         breach = breach.quoting(if number == 0 { "stderr" } else { "" }, line.trim());
     }
-    Breach { errors, ..breach }
+    Breach { stderr, ..breach }
 }
 
 /// Orders the sends between two writes: the first one to each server, then the second, and so on.

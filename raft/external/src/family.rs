@@ -29,7 +29,11 @@ impl Family {
             guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         match command.process_group(guard.id() as i32).spawn() {
             Ok(program) => Ok(Family { program, guard }),
-            Err(error) => guard.wait().and(Err(error)),
+            Err(error) => {
+                // End the guard: `wait` closes its standard input.
+                guard.wait()?;
+                Err(error)
+            }
         }
     }
 

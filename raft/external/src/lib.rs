@@ -44,7 +44,8 @@ fn start(
     saved: &Saved,
     out: &mut Vec<Effect>,
 ) -> Option<Box<dyn ExternalCore>> {
-    // A script or an exploration has no test name that would show that it belongs to lab 4.
+    // Lab 4 always uses the Rust core. Recognize it by `members`, because a script or an
+    // exploration has no test name that would show its lab.
     if config.members || !scenario::external::is_active() {
         return None;
     }

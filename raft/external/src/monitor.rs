@@ -52,8 +52,7 @@ pub(crate) enum Hang {
 pub(crate) struct Watch {
     family: Mutex<Family>,
     pid: Pid,
-    /// The program's standard error.
-    errors: File,
+    stderr: File,
     wait: Mutex<Wait>,
 }
 
@@ -77,9 +76,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Watch {
-    pub(crate) fn new(family: Family, errors: File) -> Arc<Watch> {
+    pub(crate) fn new(family: Family, stderr: File) -> Arc<Watch> {
         let pid = Pid::from_u32(family.program.id());
-        let watch = Arc::new(Watch { family: family.into(), pid, errors, wait: Mutex::default() });
+        let watch = Arc::new(Watch { family: family.into(), pid, stderr, wait: Mutex::default() });
         lock(&WATCHES).push(Arc::downgrade(&watch));
         watch
     }
@@ -106,7 +105,7 @@ impl Watch {
             if let Some(status) = lock(&self.family).program.try_wait().ok()? {
                 return Some(status);
             }
-            // A run's thread may not sleep.
+            // Poll without sleeping, because the simulation does not let a run's thread sleep.
             std::thread::yield_now();
         }
     }
@@ -127,7 +126,7 @@ impl Watch {
         // Measure without the lock, because that is slow. Give up if the answer arrives meanwhile.
         drop(wait);
         let usage = measure(system, self.pid);
-        let is_flood = self.errors.metadata().is_ok_and(|file| file.len() > MAX_ERROR_BYTES);
+        let is_flood = self.stderr.metadata().is_ok_and(|file| file.len() > MAX_ERROR_BYTES);
         let mut wait = lock(&self.wait);
         if !wait.is_active || wait.checks != checks {
             return;
@@ -150,18 +149,18 @@ impl Watch {
 impl Wait {
     /// Adds a measurement, and returns how the program hangs if it has exceeded the limit.
     fn find_hang(&mut self, usage: &Usage, limit: Limit) -> Option<Hang> {
-        let first = self.first_cpu_ms.unwrap_or(usage.cpu_ms);
-        let previous = self.last_cpu_ms.unwrap_or(usage.cpu_ms);
-        self.first_cpu_ms = Some(first);
+        let first_cpu_ms = self.first_cpu_ms.unwrap_or(usage.cpu_ms);
+        let previous_cpu_ms = self.last_cpu_ms.unwrap_or(usage.cpu_ms);
+        self.first_cpu_ms = Some(first_cpu_ms);
         self.last_cpu_ms = Some(usage.cpu_ms);
 
-        if usage.is_asleep && usage.cpu_ms <= previous + MAX_IDLE_CPU_MS {
+        if usage.is_asleep && usage.cpu_ms <= previous_cpu_ms + MAX_IDLE_CPU_MS {
             self.sleeping_checks += 1;
         } else {
             self.sleeping_checks = 0;
         }
 
-        if usage.cpu_ms > first + limit.cpu_ms {
+        if usage.cpu_ms > first_cpu_ms + limit.cpu_ms {
             Some(Hang::Loop)
         } else if self.sleeping_checks > limit.sleeping_checks {
             Some(Hang::Asleep)

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tempfile::NamedTempFile;
 
-/// The longest line of a correct core, with several commands of 8 MiB, is far shorter.
+/// The limit for an answer. A correct core stays far below it, even with several commands of 8 MiB.
 pub(crate) const MAX_LINE_BYTES: u64 = 128 << 20;
 
 /// Processes that no run is using, oldest first.
@@ -35,8 +35,8 @@ pub(crate) struct Process {
     pub(crate) unused_servers: Vec<u64>,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
-    /// Its standard error. A file cannot fill up and block it, and needs no thread to read it.
-    errors: File,
+    /// Unlike a pipe, a file cannot fill up and block the program, and needs no thread to read it.
+    stderr: File,
     watch: Arc<Watch>,
 }
 
@@ -71,7 +71,7 @@ impl Process {
             unused_servers: Vec::new(),
             input: family.program.stdin.take().expect("it is piped"),
             output: BufReader::with_capacity(1 << 16, family.program.stdout.take().expect("piped")),
-            errors: file.reopen()?,
+            stderr: file.reopen()?,
             watch: Watch::new(family, file.reopen()?),
         })
     }
@@ -100,7 +100,8 @@ impl Process {
     /// Writes a line, and reads the answer into `answer`, even if it is incomplete.
     pub(crate) fn exchange(&mut self, line: &str, answer: &mut Vec<u8>) -> Result<(), NoAnswer> {
         self.watch.begin(line);
-        // A program that has exited may have left an answer, which the report should quote.
+        // Ignore I/O errors, and judge by what was read. Even if the write fails because the
+        // program has exited, it may have left output that the report should quote.
         let _ = self.input.write_all(line.as_bytes());
         let _ = self.output.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', answer);
 
@@ -118,12 +119,12 @@ impl Process {
     }
 
     /// Returns what the program has written to standard error since the last call.
-    pub(crate) fn take_errors(&mut self) -> String {
-        // Usually there is nothing, and `read_to_end` would make several system calls.
+    pub(crate) fn take_stderr(&mut self) -> String {
+        // Try one byte first. Usually there is none, and `read_to_end` makes several system calls.
         let mut first = [0];
-        let Ok(1) = self.errors.read(&mut first) else { return String::new() };
+        let Ok(1) = self.stderr.read(&mut first) else { return String::new() };
         let mut bytes = first.to_vec();
-        let _ = (&self.errors).take(MAX_LINE_BYTES).read_to_end(&mut bytes);
+        let _ = (&self.stderr).take(MAX_LINE_BYTES).read_to_end(&mut bytes);
         String::from_utf8_lossy(&bytes).into_owned()
     }
 }

@@ -334,12 +334,12 @@ impl Line {
             core::Input::Snapshot { index, data } => {
                 Line::Snapshot { index: *index, data: Bytes(data.clone()) }
             }
-            core::Input::Written(durable) => Line::Written {
-                term: durable.hard.term,
-                vote: durable.hard.vote.map(|server| server.0),
-                last_index: durable.last.0,
-                last_term: durable.last.1,
-            },
+            &core::Input::Written(core::Durable {
+                hard, last: (last_index, last_term), ..
+            }) => {
+                let vote = hard.vote.map(|server| server.0);
+                Line::Written { term: hard.term, vote, last_index, last_term }
+            }
             core::Input::Read { .. }
             | core::Input::Joined { .. }
             | core::Input::Change { .. }

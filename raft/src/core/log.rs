@@ -71,7 +71,7 @@ impl Log {
     /// Creates a log with a snapshot up to `base`, followed by these entries.
     pub fn after(base: (Index, Term), entries: Vec<Entry>) -> Self {
         let mut log = Log { base, entries, ..Log::default() };
-        log.note_members(base.0.saturating_add(1));
+        log.note_members(base_index(&log).saturating_add(1));
         log
     }
 
@@ -82,12 +82,13 @@ impl Log {
 
     /// Returns the index of the last entry, even if the snapshot covers it, or 0 if there is none.
     pub fn last_index(&self) -> Index {
-        self.base.0 + self.entries.len() as Index
+        base_index(self) + self.entries.len() as Index
     }
 
     /// Returns the term of the last entry, even if the snapshot covers it, or 0 if there is none.
     pub fn last_term(&self) -> Term {
-        self.entries.last().map_or(self.base.1, |entry| entry.term)
+        let (_, base_term) = self.base;
+        self.entries.last().map_or(base_term, |entry| entry.term)
     }
 
     /// Returns the entry at `index`, or `None` if the snapshot covers it or the log is shorter.
@@ -98,8 +99,9 @@ impl Log {
     /// Returns the term of the entry at `index`. It is also known for the last entry that the
     /// snapshot covers.
     pub fn term_at(&self, index: Index) -> Option<Term> {
-        if index == self.base.0 {
-            Some(self.base.1)
+        let (base_index, base_term) = self.base;
+        if index == base_index {
+            Some(base_term)
         } else {
             self.entry(index).map(|entry| entry.term)
         }
@@ -130,7 +132,7 @@ impl Log {
     pub fn first_of_term_at(&self, index: Index) -> Index {
         let term = self.term_at(index);
         let mut first = index;
-        while first > self.base.0 + 1 && self.term_at(first - 1) == term {
+        while first > base_index(self) + 1 && self.term_at(first - 1) == term {
             first -= 1;
         }
         first
@@ -138,10 +140,10 @@ impl Log {
 
     /// Returns the last index with this term, if there is one.
     pub fn last_of_term(&self, term: Term) -> Option<Index> {
-        if let Some(offset) = self.entries.iter().rposition(|entry| entry.term == term) {
-            return Some(self.base.0 + 1 + offset as Index);
-        }
         let (base_index, base_term) = self.base;
+        if let Some(offset) = self.entries.iter().rposition(|entry| entry.term == term) {
+            return Some(base_index + 1 + offset as Index);
+        }
         if base_index > 0 && base_term == term { Some(base_index) } else { None }
     }
 
@@ -152,12 +154,12 @@ impl Log {
     #[track_caller]
     pub fn replace_from(&mut self, from: Index, entries: Vec<Entry>) {
         assert!(
-            from > self.base.0 && from <= self.last_index() + 1,
+            from > base_index(self) && from <= self.last_index() + 1,
             "cannot write entries at index {from} to a log that contains {} to {}",
-            self.base.0 + 1,
+            base_index(self) + 1,
             self.last_index()
         );
-        self.entries.truncate((from - self.base.0 - 1) as usize);
+        self.entries.truncate((from - base_index(self) - 1) as usize);
         self.entries.extend_from_slice(&entries);
         self.note_members(from);
         self.changes.push(Change { from, entries });
@@ -168,11 +170,11 @@ impl Log {
     /// entries are removed as well.
     pub fn compact(&mut self, base: (Index, Term)) {
         let (index, term) = base;
-        if index <= self.base.0 {
+        if index <= base_index(self) {
             return;
         }
         if self.term_at(index) == Some(term) {
-            self.entries.drain(..(index - self.base.0) as usize);
+            self.entries.drain(..(index - base_index(self)) as usize);
         } else {
             self.entries.clear();
             self.members.clear();
@@ -188,8 +190,8 @@ impl Log {
     /// it. A change that would leave a gap or touch entries that the snapshot covers is clamped to
     /// the nearest valid index.
     pub fn rewrite(&mut self, change: &Change) {
-        let from = change.from.clamp(self.base.0 + 1, self.last_index() + 1);
-        self.entries.truncate((from - self.base.0 - 1) as usize);
+        let from = change.from.clamp(base_index(self) + 1, self.last_index() + 1);
+        self.entries.truncate((from - base_index(self) - 1) as usize);
         self.entries.extend_from_slice(&change.entries);
         self.note_members(from);
     }
@@ -202,15 +204,18 @@ impl Log {
 
     /// Sets the configuration that the snapshot contains.
     pub(super) fn set_snapshot_members(&mut self, members: Option<Membership>) {
-        self.members.retain(|(index, _)| *index > self.base.0);
-        self.members.splice(0..0, members.map(|members| (self.base.0, members)));
+        let (base_index, _) = self.base;
+        self.members.retain(|(index, _)| *index > base_index);
+        if let Some(members) = members {
+            self.members.insert(0, (base_index, members));
+        }
     }
 
     /// Updates the list of configurations after the log has changed from index `from` on.
     fn note_members(&mut self, from: Index) {
         self.members.retain(|(index, _)| *index < from);
         // The index may come from a corrupt disk, so guard against overflow.
-        let first = self.base.0.saturating_add(1);
+        let first = base_index(self).saturating_add(1);
         let unchanged = from.saturating_sub(first) as usize;
         for (offset, entry) in self.entries.iter().enumerate().skip(unchanged) {
             if let Some(command) = &entry.command
@@ -227,6 +232,13 @@ impl Log {
     }
 
     fn offset_of(&self, index: Index) -> Option<usize> {
-        (index > self.base.0).then(|| (index - self.base.0 - 1) as usize)
+        if index > base_index(self) { Some((index - base_index(self) - 1) as usize) } else { None }
     }
+}
+
+/// Returns the last index that the snapshot covers. This is not a method, because its name could
+/// collide with one that a student has added to `Log`.
+fn base_index(log: &Log) -> Index {
+    let (index, _) = log.base;
+    index
 }

@@ -437,16 +437,12 @@ impl AppendArgs {
     /// A message that starts exactly at `base` gives the same result whether or not it is trimmed,
     /// so no test distinguishes the two.
     pub(super) fn above(mut self, base: (Index, Term)) -> Self {
-        if self.prev_index < base.0 {
-            let covered = (base.0 - self.prev_index).min(self.entries.len() as Index);
+        let (base_index, base_term) = base;
+        if self.prev_index < base_index {
+            let covered = (base_index - self.prev_index).min(self.entries.len() as Index);
             self.entries.drain(..covered as usize);
-            self.prev_index += covered;
-            if self.prev_index == base.0 {
-                self.prev_term = base.1;
-            } else {
-                // The snapshot covers all entries in the message.
-                (self.prev_index, self.prev_term) = base;
-            }
+            self.prev_index = base_index;
+            self.prev_term = base_term;
         }
         self
     }

@@ -35,21 +35,21 @@ impl UnsafeMode {
     /// Marks this process as a teaching program, whose servers may run in an unsafe mode and lose
     /// committed entries.
     pub fn allow() {
-        FOR_LESSONS.store(true, Ordering::Relaxed);
+        IS_TEACHING_PROGRAM.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether this process is a teaching program.
     pub fn is_allowed() -> bool {
-        FOR_LESSONS.load(Ordering::Relaxed)
+        IS_TEACHING_PROGRAM.load(Ordering::Relaxed)
     }
 }
 
 /// Set at most once, before any server starts.
-static FOR_LESSONS: AtomicBool = AtomicBool::new(false);
+static IS_TEACHING_PROGRAM: AtomicBool = AtomicBool::new(false);
 
 impl fmt::Display for UnsafeMode {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        to.write_str(match self {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
             UnsafeMode::NoJoint => "unsafe-no-joint",
             UnsafeMode::NoNoopBarrier => "unsafe-no-noop-barrier",
             UnsafeMode::EarlyVote => "unsafe-early-vote",

@@ -56,15 +56,15 @@ pub(super) fn delivery_event(effect: &Effect) -> Option<Event> {
 
 pub(super) fn write_event(after: &State, write: &Write) -> Event {
     match write {
+        // In the trace format, `from: 0` means that the write leaves the log unchanged.
         Write::Hard(hard) => {
             Event::LogWrite { term: hard.term, voted_for: hard.vote, from: 0, entries: vec![] }
         }
         Write::Log(change) => change_event(after, change),
-        Write::Snapshot(snap) => Event::SnapshotWrite {
-            index: snap.index,
-            term: snap.term,
-            digest: xxh3_64(reserved::split_snapshot(&snap.data).1),
-        },
+        Write::Snapshot(snap) => {
+            let (_, state) = reserved::split_snapshot(&snap.data);
+            Event::SnapshotWrite { index: snap.index, term: snap.term, digest: xxh3_64(state) }
+        }
         Write::Compact { upto } => Event::LogCompact { upto: *upto },
     }
 }

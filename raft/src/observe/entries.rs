@@ -2,7 +2,6 @@
 
 use crate::core::{Entry, Index, Membership, Saved, Server, Term, reserved};
 use labrpc::schema::{EntryId, Event};
-use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Returns the events for a disk from which a server has restarted: the configurations in its
@@ -42,14 +41,25 @@ pub(super) fn configurations(entries: &[Entry], first: Index) -> impl Iterator<I
 }
 
 fn configuration(index: Index, entry_term: Term, members: &Membership) -> Event {
-    let (voters, voters_outgoing, learners) = member_lists(members);
+    let MemberLists { voters, voters_outgoing, learners } = members.into();
     Event::ConfigEntry { index, entry_term, voters, voters_outgoing, learners }
 }
 
-/// Returns the voters, the old voters and the learners.
-pub(super) fn member_lists(members: &Membership) -> (Vec<Server>, Vec<Server>, Vec<Server>) {
-    let to_vec = |servers: &BTreeSet<Server>| servers.iter().copied().collect();
-    (to_vec(members.voters()), to_vec(members.outgoing()), to_vec(members.learners()))
+/// A configuration in the form that events use.
+pub(super) struct MemberLists {
+    pub(super) voters: Vec<Server>,
+    pub(super) voters_outgoing: Vec<Server>,
+    pub(super) learners: Vec<Server>,
+}
+
+impl From<&Membership> for MemberLists {
+    fn from(members: &Membership) -> Self {
+        MemberLists {
+            voters: members.voters().iter().copied().collect(),
+            voters_outgoing: members.outgoing().iter().copied().collect(),
+            learners: members.learners().iter().copied().collect(),
+        }
+    }
 }
 
 /// Returns the trace IDs of the entries. `first` is the index of the first entry.

@@ -5,7 +5,7 @@
 //! which would add one to every read.
 
 use super::Step;
-use super::entries::member_lists;
+use super::entries::MemberLists;
 use crate::core::{Effect, Input, Membership};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Stamp};
@@ -23,8 +23,9 @@ pub(super) struct OpenRequests {
 struct Request {
     id: u64,
     /// The server's last record before the request arrived.
-    after: Option<Stamp>,
-    /// The configuration that a membership change asks for.
+    cause: Option<Stamp>,
+    /// The configuration to record if the request succeeds. `None` for a read or a transfer, and
+    /// for a membership change whose ID is ambiguous.
     members: Option<Membership>,
 }
 
@@ -34,13 +35,13 @@ fn take(requests: &mut VecDeque<Request>, id: u64) -> Option<Request> {
 }
 
 impl OpenRequests {
-    /// Records the answers in a step, after its writes and commits. `after` is the last record
+    /// Records the answers in a step, after its writes and commits. `cause` is the last record
     /// before the step.
-    pub(super) fn observe(&mut self, step: &Step<'_>, after: Option<Stamp>, recorder: &Recorder) {
+    pub(super) fn observe(&mut self, step: &Step<'_>, cause: Option<Stamp>, recorder: &Recorder) {
         match *step.input {
-            Input::Read { id } => self.reads.push_back(Request { id, after, members: None }),
-            Input::Change { id, ref members } => self.add_change(id, after, Some(members.clone())),
-            Input::Transfer { id, .. } => self.add_change(id, after, None),
+            Input::Read { id } => self.reads.push_back(Request { id, cause, members: None }),
+            Input::Change { id, ref members } => self.add_change(id, cause, Some(members.clone())),
+            Input::Transfer { id, .. } => self.add_change(id, cause, None),
             _ => {}
         }
 
@@ -49,7 +50,7 @@ impl OpenRequests {
                 Effect::ReadAt { id, result } => {
                     let request = take(&mut self.reads, id);
                     if let Ok(index) = result {
-                        let cause = request.and_then(|request| request.after);
+                        let cause = request.and_then(|request| request.cause);
                         let event = Event::ReadPoint { id, index };
                         recorder.record(event, Some(step.after.into()), cause);
                     }
@@ -57,11 +58,11 @@ impl OpenRequests {
                 Effect::Settled { id, result } => {
                     let request = take(&mut self.changes, id);
                     if result.is_ok()
-                        && let Some(Request { after, members: Some(members), .. }) = request
+                        && let Some(Request { cause, members: Some(members), .. }) = request
                     {
-                        let (voters, _, learners) = member_lists(&members);
+                        let MemberLists { voters, learners, .. } = MemberLists::from(&members);
                         let event = Event::change_done(&voters, &learners);
-                        recorder.record(event, Some(step.after.into()), after);
+                        recorder.record(event, Some(step.after.into()), cause);
                     }
                 }
                 _ => {}
@@ -69,13 +70,13 @@ impl OpenRequests {
         }
     }
 
-    fn add_change(&mut self, id: u64, after: Option<Stamp>, mut members: Option<Membership>) {
+    fn add_change(&mut self, id: u64, cause: Option<Stamp>, mut members: Option<Membership>) {
         // Record no answer for open requests that share an ID, because it could belong to any of
         // them. A script uses one ID for all requests.
         for other in self.changes.iter_mut().filter(|other| other.id == id) {
             other.members = None;
             members = None;
         }
-        self.changes.push_back(Request { id, after, members });
+        self.changes.push_back(Request { id, cause, members });
     }
 }

@@ -2,7 +2,7 @@
 //! membership changes. Nothing happens in a [`Cluster`] unless one of these steps delivers a
 //! message, fires a timer or lets time pass.
 
-use crate::cluster::{Cluster, Packet};
+use crate::cluster::{Cluster, Packet, RequestedChange};
 use crate::service::command;
 use crate::set::{Members, Set};
 use raft::core::{Input, Ms, Req, Role, Server, Term, Timer};
@@ -60,9 +60,14 @@ impl Cluster {
         Ok(true)
     }
 
+    /// Delivers all messages that `filter` accepts. The others stay in flight.
+    pub(crate) fn deliver_all(&mut self, filter: &dyn Fn(&Packet) -> bool) -> ScenarioResult {
+        self.deliver_until(filter, &|_| false).map(drop)
+    }
+
     /// Delivers all messages between these servers. The others stay in flight.
     pub(crate) fn exchange(&mut self, servers: Set) -> ScenarioResult {
-        self.deliver_until(&|packet| servers.has_ends_of(packet), &|_| false).map(drop)
+        self.deliver_all(&|packet| servers.has_ends_of(packet))
     }
 
     /// Lets a leader exchange messages with `followers` until `done` holds. `goal` completes the
@@ -118,6 +123,11 @@ impl Cluster {
         }
     }
 
+    /// Lets `ms` pass.
+    pub(crate) fn run_for(&mut self, ms: Ms) -> ScenarioResult {
+        self.run_until(ms, &|_| false).map(drop)
+    }
+
     /// Makes these servers step down or give up on their leader, so that they are free to vote. The
     /// messages that they send meanwhile are lost.
     pub(crate) fn forget_leader(&mut self, servers: Set) -> ScenarioResult {
@@ -146,12 +156,15 @@ impl Cluster {
             servers.has_ends_of(packet)
                 && matches!(packet.message.request(), Req::PreVote(_) | Req::Vote(_))
         };
+        // The only voter of a cluster becomes the leader without remaining a candidate.
+        let has_role = |cluster: &Cluster| {
+            cluster.state(candidate).role == role || cluster.is_leader(candidate)
+        };
+
         for _ in 0..MAX_ATTEMPTS {
             let term = self.state(candidate).term;
             self.fire(candidate, Timer::Election)?;
-            if self.deliver_until(&is_ballot, &|cluster| {
-                [role, Role::Leader].contains(&cluster.state(candidate).role)
-            })? {
+            if self.deliver_until(&is_ballot, &has_role)? {
                 return Ok(true);
             }
             // Retry only if the term has changed. Otherwise the next attempt would fail in the same
@@ -220,7 +233,8 @@ impl Cluster {
         for _ in 0..count {
             self.propose(leader)?;
         }
-        let (servers, last) = (followers | Set::of([leader]), self.world.last_id);
+        let servers = followers | Set::of([leader]);
+        let last = self.world.last_id;
         self.lead_until(leader, followers, "get its commands delivered", &|cluster| {
             cluster.lacking(servers, last).is_empty()
         })
@@ -239,7 +253,7 @@ impl Cluster {
     }
 
     pub(crate) fn request_change(&mut self, server: Server, wanted: Members) -> ScenarioResult {
-        self.world.change = Some((server, wanted));
+        self.world.change = Some(RequestedChange { server, wanted });
         self.request(server, &|id| Input::Change { id, members: wanted.to_request() })
     }
 
@@ -254,9 +268,8 @@ impl Cluster {
 
     /// Returns whether the last change was answered, and one of its voters leads with it committed.
     pub(crate) fn is_change_complete(&self) -> bool {
-        let (Some((server, wanted)), Some(leader)) = (self.world.change, self.leader()) else {
-            return false;
-        };
+        let Some(RequestedChange { server, wanted }) = self.world.change else { return false };
+        let Some(leader) = self.leader() else { return false };
         let members = self.members(leader);
         self.answers(server).change.is_some()
             && members.matches(wanted)
@@ -266,14 +279,13 @@ impl Cluster {
 
     /// Asks the current leader for the last change again, if that change was refused.
     pub(crate) fn retry_change(&mut self) -> ScenarioResult {
-        match (self.world.change, self.leader()) {
-            (Some((server, wanted)), Some(leader))
-                if matches!(self.answers(server).change, Some(Err(_))) =>
-            {
-                self.request_change(leader, wanted)
-            }
-            _ => Ok(()),
+        if let Some(RequestedChange { server, wanted }) = self.world.change
+            && let Some(Err(_)) = self.answers(server).change
+            && let Some(leader) = self.leader()
+        {
+            self.request_change(leader, wanted)?;
         }
+        Ok(())
     }
 
     /// Continues the last change until it is complete, or until `stop` holds. Returns whether it is
@@ -294,21 +306,15 @@ impl Cluster {
         }
     }
 
+    /// Continues the last change until it is complete.
+    pub(crate) fn complete_last_change(&mut self) -> ScenarioResult {
+        self.continue_change(&|_| false).map(drop)
+    }
+
     /// Reports that the last change has not been completed in time.
     pub(crate) fn incomplete_change(&self) -> Expectation {
         let connected = self.world.connected;
-        let answer = self.world.change.map(|(server, _)| (server, self.answers(server).change));
-        let problem = match (self.leader(), answer) {
-            (None, _) => "there was no leader".to_owned(),
-            (_, Some((server, Some(Err(error))))) => format!("{server} answered: {error}"),
-            (Some(leader), Some((server, None))) => format!(
-                "{server} had not answered, and {leader} had the configuration {}",
-                self.members(leader)
-            ),
-            (Some(leader), _) => {
-                format!("{leader} was leading with the configuration {}", self.members(leader))
-            }
-        };
+        let problem = self.describe_change_progress();
         let failure = unmet(
             "§6",
             format!("After {} s, the change was not complete: {problem}.", MAX_CHANGE_MS / 1_000),
@@ -317,5 +323,21 @@ impl Cluster {
             self.witnesses(connected),
         );
         self.explain_election(connected, failure)
+    }
+
+    fn describe_change_progress(&self) -> String {
+        let Some(leader) = self.leader() else { return "there was no leader".to_owned() };
+        let members = self.members(leader);
+        if let Some(RequestedChange { server, .. }) = self.world.change {
+            let Some(answer) = self.answers(server).change else {
+                return format!(
+                    "{server} had not answered, and {leader} had the configuration {members}"
+                );
+            };
+            if let Err(error) = answer {
+                return format!("{server} answered: {error}");
+            }
+        }
+        format!("{leader} was leading with the configuration {members}")
     }
 }

@@ -107,18 +107,37 @@ pub(crate) struct World {
     pub(crate) packets: VecDeque<Packet>,
     /// The last ID given to a command or request.
     pub(crate) last_id: u64,
-    /// The server that was last asked for a membership change, and the requested configuration.
-    pub(crate) change: Option<(Server, Members)>,
-    /// The IDs of the requests that servers have not answered yet.
-    pub(crate) unanswered: Vec<(Server, u64)>,
+    /// The last membership change that was requested.
+    pub(crate) change: Option<RequestedChange>,
+    pub(crate) unanswered: Vec<OpenRequest>,
     /// The cores, unless the trace owns them. A fork shares each core until it steps it.
     cores: Vec<Rc<TestedCore>>,
     nodes: Vec<Node>,
-    /// The calls that will be reported as failed, and when.
-    lost_calls: VecDeque<(Ms, Packet)>,
+    lost_calls: VecDeque<LostCall>,
     burst: Burst,
     /// The last reply of a long burst.
     last_reply: Option<Box<Packet>>,
+}
+
+/// A membership change, and the server that was asked for it.
+#[derive(Clone, Copy)]
+pub(crate) struct RequestedChange {
+    pub(crate) server: Server,
+    pub(crate) wanted: Members,
+}
+
+/// A proposal, read, change or transfer that a server has not answered yet.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct OpenRequest {
+    pub(crate) server: Server,
+    pub(crate) id: u64,
+}
+
+/// A call whose request or reply was lost, and that will be reported as failed.
+#[derive(Clone)]
+struct LostCall {
+    fails_at: Ms,
+    packet: Packet,
 }
 
 /// Counts the messages since the last timer or request, to detect an exchange that never ends.
@@ -192,7 +211,7 @@ impl Cluster {
             }
         };
         if let Some(sync) = self.perform(me, &mut effects, None) {
-            self.release(me, sync);
+            self.finish_sync(me, sync);
         }
     }
 
@@ -201,8 +220,8 @@ impl Cluster {
         for packet in self.take(&|packet| packet.from == me || packet.to == me) {
             self.lose(packet);
         }
-        self.world.lost_calls.retain(|(_, lost)| lost.caller() != me);
-        self.world.unanswered.retain(|(server, _)| *server != me);
+        self.world.lost_calls.retain(|lost| lost.packet.caller() != me);
+        self.world.unanswered.retain(|open| open.server != me);
 
         let node = &mut self.world.nodes[position(me)];
         *node = Node { disk: node.disk.clone(), ..Node::default() };
@@ -219,8 +238,8 @@ impl Cluster {
 
     /// Copies a cluster that has no trace.
     pub(crate) fn fork(&self) -> Cluster {
-        let (world, config) = (self.world.clone(), self.config.clone());
-        Cluster { world, config, trace: None, effects: Vec::new() }
+        let world = self.world.clone();
+        Cluster { world, config: self.config.clone(), trace: None, effects: Vec::new() }
     }
 
     /// Returns a core of a cluster that has no trace.
@@ -287,7 +306,7 @@ impl Cluster {
             Input::Change { .. } | Input::Transfer { .. } => answers.change = None,
             _ => return self.step(server, input, None),
         }
-        self.world.unanswered.push((server, self.world.last_id));
+        self.world.unanswered.push(OpenRequest { server, id: self.world.last_id });
         self.step(server, input, None)
     }
 
@@ -303,24 +322,31 @@ impl Cluster {
     /// Waits for the next timer or failed call, at most until `deadline`, and handles it. Returns
     /// `false` if there was none.
     pub(crate) fn tick(&mut self, deadline: Ms) -> Result<bool, Expectation> {
-        let next = self.next_timeout().filter(|(at, _)| *at <= deadline);
-        let now = next.map_or(deadline, |(at, _)| at).max(self.world.now);
-        if let Some(trace) = &self.trace {
-            trace.wait(now - self.world.now);
-        }
-        self.world.now = now;
+        let Some((at, timeout)) = self.next_timeout().filter(|(at, _)| *at <= deadline) else {
+            self.advance_clock(deadline);
+            return Ok(false);
+        };
 
-        match next {
-            None => return Ok(false),
-            Some((_, Timeout::Timer(server, timer))) => self.fire(server, timer)?,
-            Some((_, Timeout::LostCall)) => self.fail_oldest_call()?,
+        self.advance_clock(at);
+        match timeout {
+            Timeout::Timer(server, timer) => self.fire(server, timer)?,
+            Timeout::LostCall => self.fail_oldest_call()?,
         }
         Ok(true)
     }
 
+    /// Moves the clock forward to `time`, unless that has already passed.
+    fn advance_clock(&mut self, time: Ms) {
+        let now = time.max(self.world.now);
+        if let Some(trace) = &self.trace {
+            trace.wait(now - self.world.now);
+        }
+        self.world.now = now;
+    }
+
     /// Returns the earliest timeout and its time. In a tie, a lost call precedes the timers.
     fn next_timeout(&self) -> Option<(Ms, Timeout)> {
-        let mut next = self.world.lost_calls.front().map(|(at, _)| (*at, Timeout::LostCall));
+        let mut next = self.world.lost_calls.front().map(|lost| (lost.fails_at, Timeout::LostCall));
         for (server, node) in self.world.servers.iter().zip(&self.world.nodes) {
             for (timer, at) in TIMERS.into_iter().zip(node.timers) {
                 if let Some(at) = at
@@ -339,8 +365,8 @@ impl Cluster {
     }
 
     fn fail_oldest_call(&mut self) -> ScenarioResult {
-        let Some((_, lost)) = self.world.lost_calls.pop_front() else { return Ok(()) };
-        self.fail(lost)
+        let Some(lost) = self.world.lost_calls.pop_front() else { return Ok(()) };
+        self.fail(lost.packet)
     }
 
     /// Reports a call as failed.
@@ -351,7 +377,8 @@ impl Cluster {
     /// Loses a message. The call of a replication message fails after a timeout.
     pub(crate) fn lose(&mut self, packet: Packet) {
         if packet.message.request().replicates() {
-            self.world.lost_calls.push_back((self.world.now + CALL_TIMEOUT_MS, packet));
+            let fails_at = self.world.now + CALL_TIMEOUT_MS;
+            self.world.lost_calls.push_back(LostCall { fails_at, packet });
         }
     }
 
@@ -405,7 +432,8 @@ impl Cluster {
 
     /// Passes an input to a core, performs its effects, and checks its decisions.
     fn step(&mut self, me: Server, input: Input, cause: Option<Stamp>) -> ScenarioResult {
-        let (before, answers_before) = (self.state(me), self.answers(me));
+        let before = self.state(me);
+        let answers_before = self.answers(me);
         let mut effects = std::mem::take(&mut self.effects);
         let request = match &input {
             Input::Request { from, req, .. } => Some(Packet::request(*from, me, req.clone())),
@@ -413,7 +441,7 @@ impl Cluster {
         };
 
         // Step the core. It may reply only to the request of this step, whose number is `last_id`.
-        let (servers, last_id) = (self.world.servers, self.world.last_id);
+        let World { servers, last_id, .. } = self.world;
         let request_of = |call| match &request {
             Some(request) if call == last_id => Some(request.message.request()),
             _ => None,
@@ -436,7 +464,7 @@ impl Cluster {
         if let Some(sync) = sync {
             match &mut self.world.nodes[position(me)].syncs {
                 Some(queue) => queue.push_back(sync),
-                None => written = Some(self.release(me, sync)),
+                None => written = Some(self.finish_sync(me, sync)),
             }
         }
 
@@ -460,13 +488,13 @@ impl Cluster {
             *syncs = None;
             return Ok(false);
         };
-        let durable = self.release(me, sync);
+        let durable = self.finish_sync(me, sync);
         self.step(me, Input::Written(durable), None)?;
         Ok(true)
     }
 
     /// Records a sync, and sends the messages that have waited for it.
-    fn release(
+    fn finish_sync(
         &mut self,
         me: Server,
         PendingSync { durable, messages, mut request }: PendingSync,
@@ -518,15 +546,15 @@ impl Cluster {
                 Effect::Restore(snap) => node.answers.restore(&snap.data),
                 Effect::Answer { id, result } => {
                     node.answers.proposal = Some(result);
-                    self.world.unanswered.retain(|open| *open != (me, id));
+                    self.world.unanswered.retain(|open| *open != OpenRequest { server: me, id });
                 }
                 Effect::ReadAt { id, result } => {
                     node.answers.read = Some(result);
-                    self.world.unanswered.retain(|open| *open != (me, id));
+                    self.world.unanswered.retain(|open| *open != OpenRequest { server: me, id });
                 }
                 Effect::Settled { id, result } => {
                     node.answers.change = Some(result);
-                    self.world.unanswered.retain(|open| *open != (me, id));
+                    self.world.unanswered.retain(|open| *open != OpenRequest { server: me, id });
                 }
                 Effect::Write(_) | Effect::Changed(_) => {}
             }

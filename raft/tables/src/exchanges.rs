@@ -45,7 +45,7 @@ struct Case {
     /// The terms of the entries in the two logs.
     leader: &'static [Term],
     follower: &'static [Term],
-    /// The last entry that the leader's snapshot covers.
+    /// The last entry that the leader's snapshot covers; 0 without a snapshot.
     snapshot: Index,
     faults: [Option<PlannedFault>; 2],
 }
@@ -132,13 +132,14 @@ fn disk(terms: &[Term], snapshot: Index) -> Saved {
 
 impl Case {
     fn to_row(self, part: Part) -> Row {
-        let leader = disk(self.leader, self.snapshot);
-        let disks = vec![leader.clone(), disk(self.follower, 0), leader];
+        let leader_disk = disk(self.leader, self.snapshot);
+        let disks = vec![leader_disk.clone(), disk(self.follower, 0), leader_disk];
         Row {
             description: self.describe(),
             servers: Set::first(3),
             // Short messages let a short log show all cases.
             config: Config { max_entries: 2, ..part.config(Set::first(3)) },
+            // New commands get higher numbers than those on the disks.
             past: Past { disks, last_id: 100 },
             play: Box::new(move |cluster| self.play(cluster)),
         }
@@ -184,9 +185,9 @@ impl Case {
     /// Exchanges messages until all faults have happened, or the leader has nothing left to send.
     fn exchange_with_faults(self, cluster: &mut Cluster) -> ScenarioResult {
         let mut delayed: Vec<DelayedMessage> = Vec::new();
-        let mut count = 0;
+        let mut message_number = 0;
         let mut heartbeats = 0;
-        while count < LAST_FAULTY_MESSAGE + DELAY && heartbeats < MAX_HEARTBEATS {
+        while message_number < LAST_FAULTY_MESSAGE + DELAY && heartbeats < MAX_HEARTBEATS {
             let Some(packet) = cluster.world.packets.pop_front() else {
                 heartbeats += 1;
                 cluster.fail_lost_calls()?;
@@ -195,12 +196,15 @@ impl Case {
             };
 
             if packet.to == S2 && packet.message.request().replicates() {
-                count += 1;
-                delayed.extend(self.send(cluster, packet, count)?);
+                message_number += 1;
+                if let Some(message) = self.apply_fault(cluster, packet, message_number)? {
+                    delayed.push(message);
+                }
             } else {
                 deliver_and_probe(cluster, packet)?;
             }
-            for message in delayed.extract_if(.., |message| message.until_message <= count) {
+            for message in delayed.extract_if(.., |message| message.until_message <= message_number)
+            {
                 message.release(cluster)?;
             }
         }
@@ -212,7 +216,7 @@ impl Case {
     }
 
     /// Passes a message to s2, unless a fault hits it. Returns what the network holds back.
-    fn send(
+    fn apply_fault(
         self,
         cluster: &mut Cluster,
         request: Packet,
@@ -225,7 +229,7 @@ impl Case {
             return Ok(None);
         };
 
-        let packet = match fault {
+        let held_back = match fault {
             Fault::Lost => {
                 cluster.lose(request);
                 None
@@ -256,7 +260,7 @@ impl Case {
                 intercept_reply(cluster, request)?.pop()
             }
         };
-        Ok(packet.map(|packet| DelayedMessage { until_message: number + DELAY, fault, packet }))
+        Ok(held_back.map(|packet| DelayedMessage { until_message: number + DELAY, fault, packet }))
     }
 }
 
@@ -264,7 +268,7 @@ impl DelayedMessage {
     fn release(self, cluster: &mut Cluster) -> ScenarioResult {
         match self.fault {
             Fault::ReplyOverdue => cluster.deliver_overdue(self.packet),
-            // A caller gets only one reply.
+            // Discard the reply to the copy, because a caller gets only one reply.
             Fault::Repeated => intercept_reply(cluster, self.packet).map(drop),
             _ => cluster.deliver(self.packet),
         }

@@ -3,9 +3,9 @@
 //!
 //! Each part of the course has one *story*, a fixed sequence of elections, commands and failures
 //! ([`Story::play`]). Each test case (*row*) plays that story with one kind of value made extreme.
-//! A *burst* is five commands of different sizes that are proposed at once.
+//! A *burst* is five commands that are proposed at once. Only the middle three are padded.
 
-use crate::cluster::{Cluster, Past};
+use crate::cluster::{Cluster, OpenRequest, Past};
 use crate::service::{Service, command};
 use crate::set::{S1, S2, S3, Set};
 use crate::{Part, Row};
@@ -59,13 +59,13 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
             let term = boundary - distance;
             let last_id = boundary - 7 * distance;
             let index = if part.has_snapshots() { last_id } else { 0 };
-            let numbers = match part {
+            let subject = match part {
                 Part::Elections => "Terms",
                 Part::Replication | Part::Persistence => "Terms and IDs",
                 _ => "Terms, indexes and IDs",
             };
             let story = Story { term, index, last_id, ..ordinary };
-            rows.push(story.to_row(format!("{numbers} grow beyond {boundary}.")));
+            rows.push(story.to_row(format!("{subject} grow beyond {boundary}.")));
         }
         if part == Part::Elections {
             rows.push(compare_logs(boundary));
@@ -125,7 +125,8 @@ impl Story {
         let Story { term, index, .. } = self;
         let mut entries = Vec::new();
         if self.part != Part::Elections {
-            for (bytes, number) in self.sizes().into_iter().zip(self.last_id - 4..) {
+            let first_number = self.last_id + 1 - self.sizes().len() as u64;
+            for (bytes, number) in self.sizes().into_iter().zip(first_number..) {
                 entries.push(Entry { term, command: Some(command(number, bytes)) });
             }
         }
@@ -147,7 +148,7 @@ impl Story {
             return self.lose_quorum(cluster);
         }
 
-        // No command follows that would make the leader send its first entries again.
+        // Lose the leader's first messages. It must send them again without a new command.
         cluster.lose_all();
         self.await_delivery(cluster, self.last_id)?;
         match self.part {
@@ -155,8 +156,8 @@ impl Story {
             Part::Snapshots => {
                 self.lag_behind(cluster, self.bytes + 1)?;
                 // The server that has installed a snapshot now sends one.
-                let last = Server(self.voters.len() as u8);
-                cluster.promote(last, self.voters, Role::Leader)?;
+                let last_voter = Server(self.voters.len() as u8);
+                cluster.promote(last_voter, self.voters, Role::Leader)?;
                 self.lag_behind(cluster, self.bytes)?;
                 self.restart(cluster)
             }
@@ -218,8 +219,8 @@ impl Story {
         let leader = cluster.await_leader(self.voters)?;
         let quorum = self.group(leader, self.voters.len() / 2 + 1);
         cluster.connect(quorum);
-        let last = self.propose_burst(cluster, leader)?;
-        self.await_delivery(cluster, last)?;
+        let last_command = self.propose_burst(cluster, leader)?;
+        self.await_delivery(cluster, last_command)?;
         if self.part.has_snapshots() {
             for server in quorum.iter() {
                 cluster.snapshot_bytes(server, snapshot_bytes)?;
@@ -227,7 +228,7 @@ impl Story {
         }
 
         cluster.connect(self.voters);
-        self.await_delivery(cluster, last)
+        self.await_delivery(cluster, last_command)
     }
 
     /// The leader accepts a burst while it is one server short of a quorum. If the others are a
@@ -236,7 +237,7 @@ impl Story {
         let old_leader = cluster.await_leader(self.voters)?;
         let others = self.voters - Set::of([old_leader]);
         cluster.connect(self.group(old_leader, (self.voters.len() / 2).max(1)));
-        let mut last = self.propose_burst(cluster, old_leader)?;
+        let mut last_command = self.propose_burst(cluster, old_leader)?;
         if self.part == Part::Reads {
             cluster.read(old_leader)?;
         }
@@ -245,7 +246,7 @@ impl Story {
         if others.len() > 1 {
             cluster.connect(others);
             let new_leader = cluster.await_leader(others)?;
-            last = self.propose_burst(cluster, new_leader)?;
+            last_command = self.propose_burst(cluster, new_leader)?;
             cluster.settle()?;
         } else {
             self.lose_quorum(cluster)?;
@@ -260,13 +261,13 @@ impl Story {
         if self.part == Part::Elections {
             return cluster.await_leader(self.voters).map(drop);
         }
-        self.await_delivery(cluster, last)
+        self.await_delivery(cluster, last_command)
     }
 
     /// Connects only half of the servers for a while. The judge checks that none of them is elected.
     fn lose_quorum(self, cluster: &mut Cluster) -> ScenarioResult {
         cluster.connect(self.group(S1, (self.voters.len() / 2).max(1)));
-        cluster.run_until(OUTAGE_MS, &|_| false)?;
+        cluster.run_for(OUTAGE_MS)?;
         cluster.connect(self.voters);
         cluster.await_leader(self.voters).map(drop)
     }
@@ -277,60 +278,60 @@ impl Story {
         let leader = cluster.await_leader(self.voters)?;
         cluster.connect(self.group(leader, self.voters.len() / 2 + 1));
         cluster.slow_down_disk(leader);
-        let last = self.propose_burst(cluster, leader)?;
+        let last_command = self.propose_burst(cluster, leader)?;
         cluster.settle()?;
         while cluster.complete_sync(leader)? {
             cluster.settle()?;
         }
 
         cluster.connect(self.voters);
-        self.await_delivery(cluster, last)
+        self.await_delivery(cluster, last_command)
     }
 
     /// Restarts all servers, then the leader, and then its followers.
     fn restart(self, cluster: &mut Cluster) -> ScenarioResult {
         let leader = cluster.await_leader(self.voters)?;
-        let last = cluster.answers(leader).delivered;
+        let last_command = cluster.answers(leader).delivered;
         for server in cluster.world.connected.iter() {
             cluster.restart(server);
         }
-        self.await_delivery(cluster, last)?;
+        self.await_delivery(cluster, last_command)?;
 
         let leader = cluster.await_leader(self.voters)?;
         cluster.restart(leader);
-        self.await_delivery(cluster, last)?;
+        self.await_delivery(cluster, last_command)?;
 
         // Nothing tells a leader that a follower has restarted, so this takes another command.
         let leader = cluster.await_leader(self.voters)?;
         for follower in (self.voters - Set::of([leader])).iter() {
             cluster.restart(follower);
         }
-        let last = propose(cluster, leader, 0)?;
-        self.await_delivery(cluster, last)
+        let last_command = propose(cluster, leader, 0)?;
+        self.await_delivery(cluster, last_command)
     }
 
     /// A new server gets the snapshot and a burst, becomes the leader, and replaces s1.
     fn change_members(self, cluster: &mut Cluster) -> ScenarioResult {
         let all = self.servers();
-        let new = Server(all.len() as u8);
+        let newcomer = Server(all.len() as u8);
         cluster.snapshot_bytes(S1, self.bytes + 1)?;
-        let last = self.propose_burst(cluster, S1)?;
+        let last_command = self.propose_burst(cluster, S1)?;
         cluster.change_voters(S1, all)?;
-        cluster.await_delivery(all, last)?;
+        cluster.await_delivery(all, last_command)?;
 
         // The successor has not received this command when the transfer starts.
         let leader = cluster.await_leader(all)?;
-        let last = propose(cluster, leader, self.bytes + 1)?;
-        cluster.transfer(leader, new)?;
-        cluster.await_delivery(all, last)?;
+        let last_command = propose(cluster, leader, self.bytes + 1)?;
+        cluster.transfer(leader, newcomer)?;
+        cluster.await_delivery(all, last_command)?;
 
         let voters = all - Set::of([S1]);
-        cluster.change_voters(new, voters)?;
+        cluster.change_voters(newcomer, voters)?;
         cluster.connect(voters);
         for server in voters.iter() {
             cluster.restart(server);
         }
-        cluster.await_delivery(voters, last)?;
+        cluster.await_delivery(voters, last_command)?;
         cluster.await_answers()
     }
 }
@@ -338,14 +339,16 @@ impl Story {
 /// Proposes a command to a leader, which must answer with its position. Returns its number.
 fn propose(cluster: &mut Cluster, leader: Server, bytes: usize) -> Result<u64, Expectation> {
     let state = cluster.state(leader);
-    let (next_index, own_term) = (state.last_index + 1, state.term);
+    let next_index = state.last_index + 1;
+    let own_term = state.term;
     let id = cluster.propose_bytes(leader, bytes)?;
 
     // Check the answer if there is one already. A leader may also answer later, for example when
     // the entry is on its disk, so this answer may belong to an earlier proposal.
     let answer = cluster.answers(leader).proposal;
-    let has_wrong_id = answer.is_some() && cluster.world.unanswered.contains(&(leader, id));
-    let is_only_request = cluster.world.unanswered.iter().all(|open| *open == (leader, id));
+    let request = OpenRequest { server: leader, id };
+    let has_wrong_id = answer.is_some() && cluster.world.unanswered.contains(&request);
+    let is_only_request = cluster.world.unanswered.iter().all(|open| *open == request);
     let problem = match answer {
         Some(Err(_)) => "refused it".to_owned(),
         Some(Ok(_)) if has_wrong_id && is_only_request => "answered with another ID".to_owned(),

@@ -3,7 +3,7 @@
 //! they do not reach it in time.
 
 use crate::actions::MAX_WAIT_MS;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, OpenRequest};
 use crate::set::{Members, Set};
 use raft::core::{ChangeError, Server};
 use scenario::{Expectation, ScenarioResult, unmet};
@@ -79,7 +79,9 @@ impl Cluster {
     /// Waits until every request of a service or an administrator has been answered.
     pub(crate) fn await_answers(&mut self) -> ScenarioResult {
         self.run_until(MAX_WAIT_MS, &|cluster| cluster.world.unanswered.is_empty())?;
-        let Some(&(server, id)) = self.world.unanswered.first() else { return Ok(()) };
+        let Some(&OpenRequest { server, id }) = self.world.unanswered.first() else {
+            return Ok(());
+        };
         Err(unmet(
             "the handout",
             format!("{server} had not answered the request with ID {id} after {MAX_WAIT_S} s."),
@@ -114,7 +116,7 @@ impl Cluster {
         self.run_until(MAX_WAIT_MS, &|cluster| {
             let answer = cluster.answers(leader).change;
             let is_refused = matches!(answer, Some(Err(ChangeError::Busy | ChangeError::NoVote)));
-            is_refused || answer.is_some() && cluster.leader() == Some(to)
+            is_refused || (answer.is_some() && cluster.leader() == Some(to))
         })?;
         if self.leader() == Some(to) {
             return Ok(());
@@ -134,7 +136,6 @@ impl Cluster {
     /// Asks the leader for these voters, and waits until the change is complete.
     pub(crate) fn change_voters(&mut self, leader: Server, voters: Set) -> ScenarioResult {
         self.request_change(leader, Members::new(voters, Set::default()))?;
-        self.continue_change(&|_| false)?;
-        Ok(())
+        self.complete_last_change()
     }
 }

@@ -121,7 +121,7 @@ impl Case {
 
     fn play(self, cluster: &mut Cluster) -> ScenarioResult {
         self.prepare(cluster)?;
-        self.begin(cluster)?;
+        self.start_operation(cluster)?;
         for _ in 0..self.messages {
             if let Some(packet) = cluster.world.packets.pop_front() {
                 cluster.deliver(packet)?;
@@ -130,7 +130,7 @@ impl Case {
 
         self.interrupt(cluster)?;
         self.lead_again(cluster)?;
-        self.repeat(cluster)?;
+        self.retry_operation(cluster)?;
 
         let voters = self.final_voters();
         let leader = cluster.await_leader(voters)?;
@@ -169,7 +169,7 @@ impl Case {
         Ok(())
     }
 
-    fn begin(self, cluster: &mut Cluster) -> ScenarioResult {
+    fn start_operation(self, cluster: &mut Cluster) -> ScenarioResult {
         match self.operation {
             Operation::Commands => {
                 for _ in 0..3 {
@@ -205,9 +205,8 @@ impl Case {
                 cluster.forget_leader(Set::of([S1]))?;
             }
             Interruption::Outage => {
-                // The replies that have arrived may already confirm a waiting read.
                 cluster.connect(Set::default());
-                cluster.run_until(OUTAGE_MS, &|_| false)?;
+                cluster.run_for(OUTAGE_MS)?;
                 cluster.connect(cluster.world.servers);
             }
             Interruption::LeaderRestarts => cluster.restart(S1),
@@ -252,7 +251,7 @@ impl Case {
     }
 
     /// Performs the operation again, which must now succeed.
-    fn repeat(self, cluster: &mut Cluster) -> ScenarioResult {
+    fn retry_operation(self, cluster: &mut Cluster) -> ScenarioResult {
         // A new leader may refuse requests until it has committed an entry.
         cluster.commit(S1, Set::of([S2]) | self.quorum_helpers(), 1)?;
         match self.operation {
@@ -285,7 +284,11 @@ fn elect(cluster: &mut Cluster, candidate: Server, voters: Set) -> Reached {
 /// Elects s2 or s3 without s1, if either can win. Its first messages reach all servers.
 fn depose(cluster: &mut Cluster) -> ScenarioResult {
     let others = cluster.world.servers - Set::of([S1]);
-    if !elect(cluster, S2, others)? && !elect(cluster, S3, others)? {
+    let mut is_elected = elect(cluster, S2, others)?;
+    if !is_elected {
+        is_elected = elect(cluster, S3, others)?;
+    }
+    if !is_elected {
         return Ok(());
     }
     // Deliver enough messages for a rejection and for one chunk of the new leader's snapshot.

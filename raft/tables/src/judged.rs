@@ -16,15 +16,15 @@ use tracecheck_judge::Witness;
 
 /// Plays rows until one fails. Returns the run of that row, or of the last one.
 pub(crate) fn play_all(name: &'static str, rows: Vec<Row>) -> Run {
-    let mut last = None;
+    let mut last_run = None;
     for row in rows {
         let run = play(name, row);
         if !has_passed(&run) {
             return run;
         }
-        last = Some(run);
+        last_run = Some(run);
     }
-    last.expect("a table has rows")
+    last_run.expect("a table has rows")
 }
 
 /// Plays a row. If it fails, the report starts with the row's description.

@@ -147,8 +147,11 @@ impl Case {
             Role::Candidate => "a candidate",
             Role::Leader => "the leader",
         };
-        let time = ["later in the same term", "one term later", "two terms later"];
-        let time = time[self.terms_later as usize];
+        let time = match self.terms_later {
+            0 => "later in the same term",
+            1 => "one term later",
+            _ => "two terms later",
+        };
         let delay = match self.kind {
             _ if self.is_request_late => "s2 gets the request, and s1 the reply,",
             Kind::PreVote { is_granted: false } | Kind::Vote { is_granted: false } => {
@@ -161,13 +164,13 @@ impl Case {
 
     fn play(self, cluster: &mut Cluster) -> ScenarioResult {
         // Let s1 send its request, and hold back either the request or the reply.
-        self.first_term(cluster)?;
+        self.play_first_term(cluster)?;
         self.send_request(cluster)?;
         let is_request =
             |packet: &Packet| (packet.from, packet.to) == (S1, S2) && self.kind.includes(packet);
         let mut late = cluster.take(&is_request);
         if !self.is_request_late {
-            late = self.replies_to(late, cluster)?;
+            late = self.collect_replies(late, cluster)?;
         }
 
         // Let terms pass. A late request reaches s2 only after s2 has learned of the current term.
@@ -178,8 +181,9 @@ impl Case {
             cluster.lead_until(S1, Set::of([S2]), "reach s2", &|cluster| {
                 (cluster.state(S2).term, cluster.state(S2).leader_id) == (term, Some(S1))
             })?;
+            // Discard what s2 has sent so far, so that only the late replies are collected.
             cluster.take(&|packet| packet.from == S2);
-            late = self.replies_to(late, cluster)?;
+            late = self.collect_replies(late, cluster)?;
         }
         if self.role == Role::Leader {
             self.start_decisions(cluster)?;
@@ -195,7 +199,7 @@ impl Case {
     }
 
     /// s5 leads the first term. If the row needs it, s2 misses its commands.
-    fn first_term(self, cluster: &mut Cluster) -> ScenarioResult {
+    fn play_first_term(self, cluster: &mut Cluster) -> ScenarioResult {
         cluster.promote(S5, ALL, Role::Leader)?;
         cluster.settle()?;
         let without_s2 = ALL - Set::of([S2]);
@@ -211,7 +215,8 @@ impl Case {
 
     /// Continues until the request, or the reply to it, is in flight.
     fn send_request(self, cluster: &mut Cluster) -> ScenarioResult {
-        let (s2, helpers) = (Set::of([S2]), Set::of([S3, S4]));
+        let s2 = Set::of([S2]);
+        let helpers = Set::of([S3, S4]);
         let is_sent = |cluster: &Cluster| {
             cluster.world.packets.iter().any(|sent| sent.to == S2 && self.kind.includes(sent))
         };
@@ -266,7 +271,7 @@ impl Case {
     }
 
     /// Delivers these requests to s2, and holds back its replies of this kind.
-    fn replies_to(
+    fn collect_replies(
         self,
         requests: Vec<Packet>,
         cluster: &mut Cluster,
@@ -404,7 +409,10 @@ fn decision(cluster: &Cluster, before: State) -> Option<Decision> {
     let state = cluster.state(S1);
     match (before.role, state.role) {
         (Role::Leader, _) if state.commit_index > before.commit_index => Some(Decision::Commit),
-        (Role::Leader, _) => cluster.answers(S1).read?.ok().map(|_| Decision::Read),
+        (Role::Leader, _) if matches!(cluster.answers(S1).read, Some(Ok(_))) => {
+            Some(Decision::Read)
+        }
+        (Role::Leader, _) => None,
         (_, Role::Leader) => Some(Decision::Leadership),
         (Role::Follower | Role::PreCandidate, Role::Candidate) => Some(Decision::Election),
         _ => None,
@@ -413,13 +421,15 @@ fn decision(cluster: &Cluster, before: State) -> Option<Decision> {
 
 /// Delivers a late reply to s1, which must ignore it. Returns the record of its arrival.
 fn deliver_late(cluster: &mut Cluster, reply: Packet) -> Result<Vec<Witness>, Expectation> {
-    let (before, in_flight) = (cluster.state(S1), cluster.world.packets.len());
-    // The first record of a step shows the message that it handles.
-    let received = cluster.last_record(S1).map(|mut at| {
+    let before = cluster.state(S1);
+    let in_flight = cluster.world.packets.len();
+
+    // The reply's arrival will be the next record of s1.
+    let mut witnesses = Vec::new();
+    if let Some(mut at) = cluster.last_record(S1) {
         at.seq += 1;
-        Witness { at, note: "late".to_owned() }
-    });
-    let witnesses = Vec::from_iter(received);
+        witnesses.push(Witness { at, note: "late".to_owned() });
+    }
     cluster.deliver(reply)?;
 
     let mut sent = cluster.world.packets.iter().skip(in_flight);

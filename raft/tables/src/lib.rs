@@ -101,6 +101,15 @@ struct Row {
     play: Box<dyn Fn(&mut Cluster) -> ScenarioResult>,
 }
 
+/// The first row that failed in a search. It may come from the student's process, so it contains no
+/// text.
+#[derive(Serialize, Deserialize)]
+struct Finding {
+    row: u64,
+    /// Set if the row completed, but a core grew.
+    growth: Option<loads::Growth>,
+}
+
 impl Row {
     fn start_without_trace(&self) -> Cluster {
         Cluster::start(self.servers, &self.config, &self.past, None)

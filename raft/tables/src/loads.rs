@@ -8,7 +8,7 @@
 
 use crate::cluster::{Cluster, Past};
 use crate::set::{Members, S1, S2, S3, Set};
-use crate::{Part, Row, try_without_trace};
+use crate::{Finding, Part, Row, try_without_trace};
 use raft::core::{Hard, Role, Saved, Server};
 use raft::isolated_core::TestedCore;
 use scenario::{Expectation, ScenarioResult, unmet};
@@ -31,7 +31,7 @@ struct Load {
     action: &'static str,
     connected: Set,
     /// Performs the operation once.
-    repeat: fn(&mut Cluster) -> ScenarioResult,
+    operation: fn(&mut Cluster) -> ScenarioResult,
 }
 
 /// How much a core has grown during the second half of a load.
@@ -42,7 +42,7 @@ pub(crate) struct Growth {
 }
 
 fn loads(part: Part) -> Vec<Load> {
-    let load = |action, repeat| Load { action, connected: ALL, repeat };
+    let load = |action, operation| Load { action, connected: ALL, operation };
     let mut loads = match part {
         Part::Elections => vec![load("s1 sends heartbeats", send_heartbeats)],
         Part::Replication | Part::Persistence => vec![load("s1 commits a command", commit)],
@@ -68,16 +68,15 @@ pub(crate) fn rows(part: Part, count: u32) -> Vec<Row> {
     loads(part).into_iter().map(|load| load.to_row(part, count)).collect()
 }
 
-/// Returns the number of the first row that fails, and the growth if that is the reason.
-pub(crate) fn first_failure(part: Part) -> Option<(u64, Option<Growth>)> {
+/// Returns the first row that fails, or in which a core grows.
+pub(crate) fn first_failure(part: Part) -> Option<Finding> {
     for (load, number) in loads(part).into_iter().zip(0..) {
-        match try_without_trace(|| {
-            load.measure(&mut load.to_row(part, LONG_REPETITIONS).start_without_trace())
-        }) {
-            None => return Some((number, None)),
+        let row = load.to_row(part, LONG_REPETITIONS);
+        match try_without_trace(|| load.measure(&mut row.start_without_trace())) {
+            None => return Some(Finding { row: number, growth: None }),
             // Less than a byte for each repetition is not a leak.
             Some(growth) if growth.bytes >= i64::from(LONG_REPETITIONS / 2) => {
-                return Some((number, Some(growth)));
+                return Some(Finding { row: number, growth: Some(growth) });
             }
             Some(_) => {}
         }
@@ -110,8 +109,8 @@ impl Load {
 
     fn repeat(self, cluster: &mut Cluster, count: u32) -> ScenarioResult {
         for _ in 0..count {
-            (self.repeat)(cluster)?;
-            cluster.run_until(PAUSE_MS, &|_| false)?;
+            (self.operation)(cluster)?;
+            cluster.run_for(PAUSE_MS)?;
         }
         Ok(())
     }
@@ -188,7 +187,7 @@ fn hashed_bytes(core: &TestedCore) -> i64 {
 // ---- What is repeated ---------------------------------------------------------------------------
 
 fn send_heartbeats(cluster: &mut Cluster) -> ScenarioResult {
-    cluster.run_until(cluster.config.heartbeat - PAUSE_MS, &|_| false).map(drop)
+    cluster.run_for(cluster.config.heartbeat - PAUSE_MS)
 }
 
 fn elect(cluster: &mut Cluster) -> ScenarioResult {
@@ -235,5 +234,5 @@ fn transfer(cluster: &mut Cluster) -> ScenarioResult {
 fn change(cluster: &mut Cluster) -> ScenarioResult {
     let learners = Set::of([S3]) - cluster.members(S1).learners;
     cluster.request_change(S1, Members::new(PAIR, learners))?;
-    cluster.continue_change(&|_| false).map(drop)
+    cluster.complete_last_change()
 }

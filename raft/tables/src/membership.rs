@@ -101,7 +101,7 @@ impl Change {
         cluster.settle()?;
         if !self.old.learners.is_empty() {
             cluster.request_change(S1, self.old)?;
-            cluster.continue_change(&|_| false)?;
+            cluster.complete_last_change()?;
         }
         cluster.request_change(cluster.leader().unwrap_or(S1), self.new)
     }
@@ -110,12 +110,13 @@ impl Change {
 /// Continues the change until a leader appends a configuration. Returns `true` if it was completed
 /// instead.
 fn next_phase(cluster: &mut Cluster, phase: u8) -> Reached {
-    let latest = |cluster: &Cluster| {
+    let latest_config_index = |cluster: &Cluster| {
         let log = cluster.core(cluster.leader()?).log();
         log.members_at(log.last_index()).map(|(index, _)| *index)
     };
-    let before = latest(cluster);
-    cluster.continue_change(&|cluster| phase + 1 < COMPLETE && latest(cluster) > before)
+    let before = latest_config_index(cluster);
+    cluster
+        .continue_change(&|cluster| phase + 1 < COMPLETE && latest_config_index(cluster) > before)
 }
 
 /// Identifies a row.
@@ -136,19 +137,14 @@ impl Case {
     /// are 0.
     fn number(self) -> u64 {
         let [high, low] = self.change.to_be_bytes();
-        let (candidate, voters, after_pre_vote) = self.election.map_or((0, 0, 0), |election| {
-            (election.candidate.0, election.connected.0, u8::from(election.is_after_pre_vote))
-        });
-        u64::from_be_bytes([
-            0,
-            high,
-            low,
-            self.phase,
-            self.connected.0,
-            candidate,
-            voters,
-            after_pre_vote,
-        ])
+        let Set(connected) = self.connected;
+        let [candidate, voters, after_pre_vote] = match self.election {
+            Some(Election { candidate: Server(id), connected: Set(voters), is_after_pre_vote }) => {
+                [id, voters, u8::from(is_after_pre_vote)]
+            }
+            None => [0; 3],
+        };
+        u64::from_be_bytes([0, high, low, self.phase, connected, candidate, voters, after_pre_vote])
     }
 
     fn from_number(number: u64) -> Case {
@@ -221,7 +217,8 @@ pub(crate) fn row(number: u64, has_reads: bool) -> Option<Row> {
 pub(crate) fn samples(has_reads: bool) -> Vec<Row> {
     let sample = |(number, change): (usize, Change)| {
         // In every other sample, the last server is cut off.
-        let connected = Set::first((change.servers().len() as u8 - number as u8 % 2).max(1));
+        let count = change.servers().len() as u8;
+        let connected = Set::first(if number % 2 == 1 && count > 1 { count - 1 } else { count });
         let election = Election { candidate: S1, connected, is_after_pre_vote: false };
         Case { change: 0, phase: 0, connected, election: Some(election) }.to_row(change, has_reads)
     };

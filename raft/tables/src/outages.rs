@@ -31,10 +31,8 @@ pub(crate) fn rows(part: Part, ms: Ms) -> Vec<Row> {
             &[("s3 misses commands, and is cut off", missed_commands)]
         }
         Part::Snapshots => &[
-            ("s3 needs a snapshot, and is cut off", |cluster, ms| snapshot(cluster, ms, false)),
-            ("s3 receives the first chunk of a snapshot, and is cut off", |cluster, ms| {
-                snapshot(cluster, ms, true)
-            }),
+            ("s3 needs a snapshot, and is cut off", missed_snapshot),
+            ("s3 receives the first chunk of a snapshot, and is cut off", partial_snapshot),
         ],
         Part::Membership => &[
             ("The learner s2 misses a command, and is cut off", learner),
@@ -54,13 +52,13 @@ pub(crate) fn rows(part: Part, ms: Ms) -> Vec<Row> {
 
 fn no_quorum(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     cluster.connect(Set::default());
-    wait(cluster, ms)?;
-    await_leader(cluster)
+    cluster.run_for(ms)?;
+    reconnect_and_elect(cluster)
 }
 
 fn lost_votes(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     cluster.world.loses_votes = true;
-    wait(cluster, ms)?;
+    cluster.run_for(ms)?;
     let servers = cluster.world.servers;
     let term = servers.iter().map(|server| cluster.state(server).term).max().unwrap_or(0);
     // Even the longest election timeout, 600 ms, starts a new term each time. Require half that
@@ -75,13 +73,13 @@ fn lost_votes(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
         ));
     }
     cluster.world.loses_votes = false;
-    await_leader(cluster)
+    reconnect_and_elect(cluster)
 }
 
 fn follower(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     lead_without_s3(cluster)?;
-    wait(cluster, ms)?;
-    await_leader(cluster)
+    cluster.run_for(ms)?;
+    reconnect_and_elect(cluster)
 }
 
 fn missed_commands(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
@@ -91,35 +89,38 @@ fn missed_commands(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     catch_up_after(cluster, ms)
 }
 
-/// s3 falls behind the leader's snapshot. With `has_first_chunk`, the outage interrupts the
-/// transfer.
-fn snapshot(cluster: &mut Cluster, ms: Ms, has_first_chunk: bool) -> ScenarioResult {
+fn missed_snapshot(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    compact_without_s3(cluster)?;
+    catch_up_after(cluster, ms)
+}
+
+fn partial_snapshot(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    compact_without_s3(cluster)?;
+    cluster.settle()?;
+
+    // Connect s3 until it has replied to a chunk, or has caught up without needing one.
+    cluster.connect(cluster.world.servers);
+    cluster.lead_until(S1, Set::of([S2, S3]), "send s3 anything that it lacks", &|cluster| {
+        let mut packets = cluster.world.packets.iter();
+        packets.any(|packet| matches!(packet.message, Message::Reply(_, Rep::Install(_))))
+            || cluster.log_end(S3) == cluster.log_end(S1)
+    })?;
+    cluster.connect(Set::of([S1, S2]));
+    catch_up_after(cluster, ms)
+}
+
+/// Lets s3 fall behind the leader's snapshot.
+fn compact_without_s3(cluster: &mut Cluster) -> ScenarioResult {
     lead_without_s3(cluster)?;
     cluster.commit(S1, Set::of([S2]), 20)?;
     cluster.snapshot(S1)?;
-    cluster.commit(S1, Set::of([S2]), 1)?;
-    if has_first_chunk {
-        cluster.settle()?;
-        cluster.connect(cluster.world.servers);
-        cluster.lead_until(
-            S1,
-            Set::of([S2, S3]),
-            "send s3 anything that it lacks",
-            &|cluster| {
-                let mut packets = cluster.world.packets.iter();
-                packets.any(|packet| matches!(packet.message, Message::Reply(_, Rep::Install(_))))
-                    || cluster.log_end(S3) == cluster.log_end(S1)
-            },
-        )?;
-        cluster.connect(Set::of([S1, S2]));
-    }
-    catch_up_after(cluster, ms)
+    cluster.commit(S1, Set::of([S2]), 1)
 }
 
 fn learner(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     lead_alone(cluster)?;
     cluster.request_change(S1, Members::new(Set::of([S1]), Set::of([S2])))?;
-    cluster.continue_change(&|_| false)?;
+    cluster.complete_last_change()?;
     cluster.connect(Set::of([S1]));
     cluster.commit(S1, Set::default(), 1)?;
     catch_up_after(cluster, ms)
@@ -130,11 +131,11 @@ fn new_server(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     lead_alone(cluster)?;
     cluster.request_change(S1, Members::new(cluster.world.servers, Set::default()))?;
     for _ in 0..ms / 500 {
-        wait(cluster, 500)?;
+        cluster.run_for(500)?;
         cluster.retry_change()?;
     }
     cluster.connect(cluster.world.servers);
-    cluster.continue_change(&|_| false).map(drop)
+    cluster.complete_last_change()
 }
 
 fn lead_alone(cluster: &mut Cluster) -> ScenarioResult {
@@ -149,12 +150,8 @@ fn lead_without_s3(cluster: &mut Cluster) -> ScenarioResult {
     Ok(())
 }
 
-fn wait(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
-    cluster.run_until(ms, &|_| false).map(drop)
-}
-
 /// Connects all servers, which must then agree on a leader.
-fn await_leader(cluster: &mut Cluster) -> ScenarioResult {
+fn reconnect_and_elect(cluster: &mut Cluster) -> ScenarioResult {
     let servers = cluster.world.servers;
     cluster.connect(servers);
     if cluster.run_until(MAX_WAIT_MS, &|cluster| cluster.unaware(servers).is_empty())? {
@@ -173,8 +170,9 @@ fn await_leader(cluster: &mut Cluster) -> ScenarioResult {
 
 /// Waits, and connects all servers. They must then deliver the last command without another one.
 fn catch_up_after(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
-    let (servers, last) = (cluster.world.servers, cluster.answers(S1).delivered);
-    wait(cluster, ms)?;
+    let servers = cluster.world.servers;
+    let last = cluster.answers(S1).delivered;
+    cluster.run_for(ms)?;
     cluster.connect(servers);
     if cluster.run_until(MAX_WAIT_MS, &|cluster| cluster.lacking(servers, last).is_empty())? {
         return Ok(());

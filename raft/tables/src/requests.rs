@@ -48,19 +48,21 @@ pub(crate) fn rows() -> Vec<Row> {
         refusal("transfer leadership to s5, which is not a member", Request::Transfer(Some(S5))),
         refusal("transfer leadership to the unknown server s9", Request::Transfer(Some(Server(9)))),
     ];
-    // Valid requests, each sent to three servers that do not lead, and to a leader whose membership
-    // is fixed. The loop replaces the expected error.
+    // Valid requests. Each is sent to the follower s2, to the learner s4, to s2 after its timeout,
+    // and to a leader whose membership is fixed.
     let valid = [
-        refusal("remove s3", Request::Change(Members::new(Set::first(2), Set::default()))),
-        refusal("transfer leadership to s3", Request::Transfer(Some(S3))),
-        refusal("transfer leadership to any voter", Request::Transfer(None)),
+        ("remove s3", Request::Change(Members::new(Set::first(2), Set::default()))),
+        ("transfer leadership to s3", Request::Transfer(Some(S3))),
+        ("transfer leadership to any voter", Request::Transfer(None)),
     ];
-    for case in valid {
+    for (action, request) in valid {
+        let case =
+            |server, expected| Case { action, server, has_timed_out: false, request, expected };
         cases.extend([
-            Case { server: S2, expected: not_leader(Some(S1)), ..case },
-            Case { server: S4, expected: not_leader(Some(S1)), ..case },
-            Case { server: S2, has_timed_out: true, expected: not_leader(None), ..case },
-            Case { expected: ChangeError::Fixed, ..case },
+            case(S2, not_leader(Some(S1))),
+            case(S4, not_leader(Some(S1))),
+            Case { has_timed_out: true, ..case(S2, not_leader(None)) },
+            case(S1, ChangeError::Fixed),
         ]);
     }
     cases.into_iter().map(Case::to_row).collect()
@@ -91,7 +93,7 @@ impl Case {
         cluster.commit(S1, VOTERS, 1)?;
         if !is_fixed {
             cluster.request_change(S1, Members::new(VOTERS, Set::of([S4])))?;
-            cluster.continue_change(&|_| false)?;
+            cluster.complete_last_change()?;
             cluster.commit(S1, Set::first(4), 1)?;
         }
         if self.has_timed_out {

@@ -19,9 +19,11 @@ impl Cluster {
         before: State,
         answers_before: Answers,
     ) -> ScenarioResult {
-        let (state, answers) = (self.state(me), self.answers(me));
-        if [before.role, state.role].contains(&Role::Leader) {
-            let checked_up_to = before.commit_index.max(self.core(me).log().base().0);
+        let state = self.state(me);
+        let answers = self.answers(me);
+        if before.role == Role::Leader || state.role == Role::Leader {
+            let (base_index, _) = self.core(me).log().base();
+            let checked_up_to = before.commit_index.max(base_index);
             for index in checked_up_to + 1..=state.commit_index.min(state.last_index) {
                 self.check_commit(me, index)?;
             }
@@ -45,12 +47,13 @@ impl Cluster {
 
         // A command may be committed under a later configuration. A configuration must be
         // committed before the next one is appended.
-        let (members, latest) = (self.members_at(me, index), self.members(me));
+        let members = self.members_at(me, index);
+        let latest = self.members(me);
         let is_command = members.index != index;
         let has_later_quorum = || {
             (index..=latest.index).any(|later| self.members_at(me, later).has_quorum_in(holders))
         };
-        if members.has_quorum_in(holders) || is_command && has_later_quorum() {
+        if members.has_quorum_in(holders) || (is_command && has_later_quorum()) {
             return Ok(());
         }
         let failure = unmet(
@@ -81,8 +84,9 @@ impl Cluster {
     /// Checks that a change that a server reports as successful is committed.
     fn check_success(&self, me: Server) -> ScenarioResult {
         let committed = self.members_at(me, self.state(me).commit_index);
-        let is_done = |voters| committed.voters == voters && !committed.is_joint();
-        if self.world.change.is_none_or(|(server, wanted)| server != me || is_done(wanted.voters)) {
+        let Some(change) = self.world.change else { return Ok(()) };
+        let is_committed = committed.voters == change.wanted.voters && !committed.is_joint();
+        if change.server != me || is_committed {
             return Ok(());
         }
         Err(unmet(

@@ -5,8 +5,7 @@
 //! that has the student's code. The first row that fails is played again under the judge, which
 //! confirms the failure and provides its report.
 
-use crate::loads::Growth;
-use crate::{Part, Row, has_passed, try_without_trace};
+use crate::{Finding, Part, Row, has_passed, try_without_trace};
 use crate::{exchanges, interruptions, judged, loads, membership, outages};
 use labrpc::{decode, encode};
 use scenario::{Ending, Run, unmet};
@@ -27,14 +26,6 @@ pub(crate) enum Search {
     Loads(Part),
 }
 
-/// The first row that failed. It may come from the student's process, so it contains no text.
-#[derive(Serialize, Deserialize)]
-struct Finding {
-    row: u64,
-    /// Set if the row completed, but a core grew.
-    growth: Option<Growth>,
-}
-
 /// Answers a request of the judging program for a search. Returns `None` for other requests.
 pub fn answer(request: &[u8]) -> Option<Vec<u8>> {
     let search: Search = decode(request.strip_prefix(SEARCH_PREFIX)?).ok()?;
@@ -45,8 +36,8 @@ impl Search {
     /// Runs the table. Returns the run of a row that fails, or else that of the last sample.
     pub(crate) fn run(self, name: &'static str) -> Run {
         let sample_run = judged::play_all(name, self.samples());
-        // Stop if a sample has panicked or got stuck. After any other failure, search anyway,
-        // because a smaller row may fail too.
+        // Stop if a sample was aborted, for example by a panic, got stuck, or lost its process.
+        // After any other failure, search anyway, because a smaller row may fail too.
         if matches!(
             sample_run.ending,
             Ending::Aborted(_) | Ending::Stuck(_) | Ending::ProcessLost { .. }
@@ -121,12 +112,12 @@ impl Search {
     }
 
     fn first_failure(self) -> Option<Finding> {
-        let (row, growth) = match self {
-            Search::Changes { has_reads } => (membership::first_failure(has_reads)?, None),
-            Search::Loads(part) => loads::first_failure(part)?,
-            _ => (self.rows().iter().position(fails)? as u64, None),
+        let row = match self {
+            Search::Loads(part) => return loads::first_failure(part),
+            Search::Changes { has_reads } => membership::first_failure(has_reads)?,
+            _ => self.rows().iter().position(fails)? as u64,
         };
-        Some(Finding { row, growth })
+        Some(Finding { row, growth: None })
     }
 }
 

@@ -70,8 +70,8 @@ impl Service {
     /// notice when they compare the servers' services.
     pub(crate) fn restore(data: &[u8]) -> Service {
         let Some(header) = data.first_chunk::<HEADER_BYTES>() else { return Service::default() };
-        let [server_id, numbers @ ..] = header;
-        let (&[last, checksum, _size], _) = numbers.as_chunks() else {
+        let [server_id, fields @ ..] = header;
+        let (&[last, checksum, _size], _) = fields.as_chunks() else {
             unreachable!("the header has three numbers")
         };
         let service =

@@ -1,7 +1,7 @@
 //! Test cases (*rows*) in which servers and messages are slow, but nothing is lost. Each function
 //! that returns a row is followed by the function that plays it.
 
-use crate::cluster::{Cluster, Packet, Past};
+use crate::cluster::{Cluster, OpenRequest, Packet, Past};
 use crate::set::{Members, S1, S2, S3, Set};
 use crate::{Part, Row};
 use raft::core::{Config, Ms, Req, Role, Timer};
@@ -42,13 +42,14 @@ fn delay_replies(cluster: &mut Cluster, after_quorum_check: bool) -> ScenarioRes
         cluster.fire(S1, Timer::Quorum)?;
     }
 
-    let deadline = cluster.world.now + SILENCE_MS;
+    let start = cluster.world.now;
+    let deadline = start + SILENCE_MS;
     loop {
-        cluster.deliver_until(&|packet| !packet.message.is_reply(), &|_| false)?;
+        cluster.deliver_all(&|packet| !packet.message.is_reply())?;
         if !cluster.is_leader(S1) {
             return Err(unmet(
                 "thesis §6.2",
-                format!("s1 stepped down after {} ms.", cluster.world.now + SILENCE_MS - deadline),
+                format!("s1 stepped down after {} ms.", cluster.world.now - start),
                 format!(
                     "It should have waited for `quorum_check`, which is {} ms. Otherwise a slow \
                      network has no leader.",
@@ -65,11 +66,10 @@ fn delay_replies(cluster: &mut Cluster, after_quorum_check: bool) -> ScenarioRes
 
 /// Returns a row in which a follower gets the last messages in reverse order.
 pub(crate) fn overtaken_entries() -> Row {
+    let description = "s3 accepts a command. Meanwhile, the messages to s2 overtake each other, \
+                       and so do their replies.";
     Row {
-        description:
-            "s3 accepts a command. Meanwhile, the messages to s2 overtake each other, and \
-                      so do their replies."
-                .to_owned(),
+        description: description.to_owned(),
         servers: Set::first(3),
         config: Part::Replication.config(Set::first(3)),
         past: Past::default(),
@@ -120,7 +120,7 @@ fn read_continuously(cluster: &mut Cluster) -> ScenarioResult {
     cluster.commit(S1, cluster.world.servers, 1)?;
     cluster.settle()?;
 
-    let first_read = (S1, cluster.world.last_id + 1);
+    let first_read = OpenRequest { server: S1, id: cluster.world.last_id + 1 };
     for _ in 0..MAX_LATENCY_MS / 10 {
         cluster.read(S1)?;
         for reply in cluster.take(&|packet| packet.message.is_reply()) {
@@ -132,7 +132,7 @@ fn read_continuously(cluster: &mut Cluster) -> ScenarioResult {
 
         let deadline = cluster.world.now + 10;
         while cluster.tick(deadline)? {}
-        cluster.deliver_until(&|packet| !packet.message.is_reply(), &|_| false)?;
+        cluster.deliver_all(&|packet| !packet.message.is_reply())?;
     }
     Err(unmet(
         "thesis §6.4",
@@ -187,7 +187,7 @@ fn add_slow_server(cluster: &mut Cluster) -> ScenarioResult {
 fn pass_one_entry(cluster: &mut Cluster) -> ScenarioResult {
     let deadline = cluster.world.now + ENTRY_MS;
     loop {
-        cluster.deliver_until(&|packet| !carries_entry(packet), &|_| false)?;
+        cluster.deliver_all(&|packet| !carries_entry(packet))?;
         if !cluster.tick(deadline)? {
             break;
         }

@@ -69,8 +69,9 @@ impl Trace {
 
         let recorder = self.sim.start(me.into()).recorder().clone();
         // A core in another process must send its whole log, because the rows' checks read it.
+        let whole_log = true;
         let (core, effects) = self.sim.on_sync(me.into(), || match scenario::connect(0) {
-            Some(transport) => start_isolated(me, config, &saved, true, transport),
+            Some(transport) => start_isolated(me, config, &saved, whole_log, transport),
             None => start_in_process(me, config.clone(), saved.clone()),
         });
         let observer =

@@ -44,8 +44,7 @@ fn chunk_offset(chunk: u64) -> u64 {
 /// Writes the service state to a file, chunk by chunk.
 pub(crate) struct ChunkedFile {
     file: Box<dyn Blob>,
-    /// The number of chunks written so far.
-    written: u64,
+    chunks_written: u64,
     /// Buffered bytes that do not fill a chunk yet.
     buffer: Vec<u8>,
     /// The checksum of all bytes so far.
@@ -54,22 +53,27 @@ pub(crate) struct ChunkedFile {
 
 impl ChunkedFile {
     pub(crate) fn begin(file: Box<dyn Blob>) -> ChunkedFile {
-        ChunkedFile { file, written: 0, buffer: Vec::new(), hasher: crc32fast::Hasher::new() }
+        ChunkedFile {
+            file,
+            chunks_written: 0,
+            buffer: Vec::new(),
+            hasher: crc32fast::Hasher::new(),
+        }
     }
 
     /// Resumes an unfinished file after its last valid chunk.
     pub(crate) fn resume(file: Box<dyn Blob>) -> io::Result<ChunkedFile> {
         let mut chunks = ChunkedFile::begin(file);
-        while let Ok(chunk) = read_chunk(&*chunks.file, chunks.written, CHUNK_BYTES) {
+        while let Ok(chunk) = read_chunk(&*chunks.file, chunks.chunks_written, CHUNK_BYTES) {
             chunks.hasher.update(&chunk);
-            chunks.written += 1;
+            chunks.chunks_written += 1;
         }
         Ok(chunks)
     }
 
     /// Returns the number of bytes of state added so far.
     pub(crate) fn length(&self) -> u64 {
-        self.written * CHUNK_BYTES + self.buffer.len() as u64
+        self.chunks_written * CHUNK_BYTES + self.buffer.len() as u64
     }
 
     pub(crate) fn push(&mut self, mut bytes: &[u8]) -> io::Result<()> {
@@ -81,7 +85,7 @@ impl ChunkedFile {
             bytes = rest;
             if self.buffer.len() as u64 == CHUNK_BYTES {
                 self.flush()?;
-                self.written += 1;
+                self.chunks_written += 1;
             }
         }
         Ok(())
@@ -92,7 +96,7 @@ impl ChunkedFile {
         let checksum = crc32fast::hash(&self.buffer);
         let length = self.buffer.len();
         self.buffer.extend_from_slice(&checksum.to_le_bytes());
-        let result = self.file.write_at(chunk_offset(self.written), &self.buffer);
+        let result = self.file.write_at(chunk_offset(self.chunks_written), &self.buffer);
 
         // After an error, keep the bytes but not their checksum, because the caller may try again.
         // A `BufWriter` does so when it is dropped.
@@ -120,8 +124,8 @@ impl ChunkedFile {
 
 fn encode_header(disk: u64, descriptor: &Descriptor) -> Vec<u8> {
     let descriptor = descriptor.encode_fields();
-    let numbers = [MAGIC, VERSION, disk, descriptor.len() as u64];
-    let mut bytes: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
+    let fields = [MAGIC, VERSION, disk, descriptor.len() as u64];
+    let mut bytes: Vec<u8> = fields.iter().flat_map(|number| number.to_le_bytes()).collect();
 
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&bytes);

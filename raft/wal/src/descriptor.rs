@@ -50,12 +50,12 @@ impl Descriptor {
     /// # Errors
     /// Returns an error if the bytes are not a valid descriptor, or if a newer version wrote them.
     pub fn decode(bytes: &[u8]) -> Result<Descriptor, Fault> {
-        let (members, numbers) = split_snapshot(bytes);
+        let (members, fields) = split_snapshot(bytes);
         // This version knows only the first variant of `EncodedDescriptor`, which is number 0.
-        if numbers.first().is_some_and(|variant| *variant != 0) {
+        if fields.first().is_some_and(|variant| *variant != 0) {
             return Err(Fault::Newer);
         }
-        let EncodedDescriptor::Plain { index, term, length, checksum } = labrpc::decode(numbers)
+        let EncodedDescriptor::Plain { index, term, length, checksum } = labrpc::decode(fields)
             .map_err(|error| format!("invalid snapshot descriptor: {error}"))?;
         Ok(Descriptor { index, term, length, checksum, members: members.map(Box::new) })
     }

@@ -21,13 +21,15 @@ struct Extent {
     segment: u64,
     salt: u64,
     bytes: Range<usize>,
-    /// Its entries after this index have been removed or replaced.
+    /// The last of its entries that is still in the log. Later ones were removed or replaced.
     last: Index,
 }
 
-/// Where the batches are that recovery has accepted.
+/// The locations of the batches that recovery has accepted.
 #[derive(Default)]
-pub(crate) struct Extents(Vec<Extent>);
+pub(crate) struct Extents {
+    list: Vec<Extent>,
+}
 
 impl Extents {
     /// Adds a batch that left the log unchanged up to `unchanged`, and made it end at `last`.
@@ -39,12 +41,12 @@ impl Extents {
         last: Index,
     ) {
         // Cut the replaced entries off the earlier extents.
-        for extent in self.0.iter_mut().rev().take_while(|extent| extent.last > unchanged) {
+        for extent in self.list.iter_mut().rev().take_while(|extent| extent.last > unchanged) {
             extent.last = unchanged;
         }
 
         // Extend the last extent if the batch directly follows it, and it is not full yet.
-        if let Some(extent) = self.0.last_mut()
+        if let Some(extent) = self.list.last_mut()
             && extent.segment == segment.number
             && extent.bytes.end == batch.begin
             && extent.bytes.len() < EXTENT_BYTES
@@ -54,7 +56,7 @@ impl Extents {
             return;
         }
         let bytes = batch.begin..batch.end;
-        self.0.push(Extent { segment: segment.number, salt: segment.salt, bytes, last });
+        self.list.push(Extent { segment: segment.number, salt: segment.salt, bytes, last });
     }
 }
 
@@ -72,9 +74,9 @@ impl Entries {
     /// # Errors
     /// Returns an error if a segment cannot be read, or has changed since recovery.
     pub fn read(self, mut visit: impl FnMut(Index, Entry)) -> Result<(), OpenError> {
-        let mut last = self.base;
-        for extent in &self.extents.0 {
-            if extent.last <= last {
+        let mut last_visited = self.base;
+        for extent in &self.extents.list {
+            if extent.last <= last_visited {
                 continue;
             }
             let name = pool::file_name(extent.segment);
@@ -84,14 +86,15 @@ impl Entries {
             let bytes = self.folder.open(&name).and_then(|file| file.read_at(offset, length));
             let bytes = bytes.map_err(io_context("read", &path))?;
 
+            // Parse the extent as a segment without a header.
             let part = Segment { number: extent.segment, salt: extent.salt, bytes };
-            let entries = entries_in(&part, last, extent.last).ok_or_else(|| {
+            let entries = entries_in(&part, last_visited, extent.last).ok_or_else(|| {
                 let what = "the segment changed while it was being read".to_owned();
                 OpenError::Damaged { file: path, byte: Some(offset), what }
             })?;
             for entry in entries {
-                last += 1;
-                visit(last, entry);
+                last_visited += 1;
+                visit(last_visited, entry);
             }
         }
         Ok(())

@@ -91,8 +91,10 @@ impl Folder for RealFolder {
     fn names(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.path)? {
-            // This crate only creates files with valid UTF-8 names.
-            names.extend(entry?.file_name().into_string());
+            // Skip names that are not valid UTF-8, because this crate creates no such files.
+            if let Ok(name) = entry?.file_name().into_string() {
+                names.push(name);
+            }
         }
         names.sort();
         Ok(names)
@@ -216,8 +218,8 @@ fn create_durably(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Resul
     let parent =
         path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     if path.is_dir() {
-        // The directory may have been created just before a crash. Ignore errors, because this
-        // program cannot have created a parent that it has no permission to read.
+        // Sync the parent anyway, because a crash may have come between creating the directory and
+        // syncing its name. Ignore errors: an operator may have made the parent unreadable.
         let _ = sync_directory(parent);
         return Ok(());
     }

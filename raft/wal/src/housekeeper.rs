@@ -34,13 +34,15 @@ pub(crate) struct Housekeeper {
     pub(crate) space_gauge: Arc<SpaceGauge>,
     /// The snapshots that the durable log refers to.
     pub(crate) kept: KeptSnapshots,
+    /// The number of bytes that must stay free, if it is configured.
     reserve: Option<u64>,
     snapshots: Snapshots,
     /// The index of the last snapshot that was read in full and verified.
     verified_index: Cell<Index>,
     /// The time at which a quota was last exceeded.
     quota_exceeded_at: Cell<Option<Instant>>,
-    last_problem: String,
+    /// The error from the last round of maintenance, so that the same warning is not repeated.
+    last_error: Option<String>,
 }
 
 impl Housekeeper {
@@ -64,7 +66,7 @@ impl Housekeeper {
             snapshots,
             verified_index,
             quota_exceeded_at: Cell::default(),
-            last_problem: String::new(),
+            last_error: None,
         }
     }
 
@@ -81,23 +83,25 @@ impl Housekeeper {
     }
 
     pub(crate) fn maintain_or_warn(&mut self) {
-        let problem = self.maintain().err().map(|error| error.to_string()).unwrap_or_default();
-        if problem != self.last_problem && !problem.is_empty() {
+        let error = self.maintain().err().map(|error| error.to_string());
+        if let Some(problem) = &error
+            && error != self.last_error
+        {
             tracing::warn!(
                 "cannot clean up {}: {problem}; will retry",
                 self.folder.path("").display()
             );
         }
-        self.last_problem = problem;
+        self.last_error = error;
     }
 
     /// Performs all pending maintenance.
     pub(crate) fn maintain(&self) -> io::Result<()> {
         // Delete old files first, because the new segment may need their space.
-        let released = self.delete_obsolete();
+        let deleted = self.delete_obsolete();
         let prepared = self.prepare();
         self.measure_space()?;
-        released.and(prepared)
+        deleted.and(prepared)
     }
 
     /// Prepares the next segment.
@@ -117,12 +121,14 @@ impl Housekeeper {
 
     /// Measures the free disk space.
     pub(crate) fn measure_space(&self) -> io::Result<()> {
-        let snapshot = self.kept.newest.as_ref().map_or(0, |newest| newest.length);
+        let snapshot_bytes = self.kept.newest.as_ref().map_or(0, |newest| newest.length);
         let reserve = match self.reserve {
             Some(reserve) => reserve,
-            None => 2 * self.pool.length() + snapshot.saturating_sub(self.next_snapshot_bytes()?),
+            None => {
+                2 * self.pool.length() + snapshot_bytes.saturating_sub(self.next_snapshot_bytes()?)
+            }
         };
-        // The file system's free space does not reflect a quota.
+        // An exceeded quota counts as a full disk. The file system's free space does not show it.
         let free_bytes =
             if self.quota_exceeded_at.get().is_some() { 0 } else { self.folder.free_bytes()? };
         self.space_gauge.set(free_bytes, reserve);
@@ -154,7 +160,9 @@ impl Housekeeper {
         let can_drop_older = self.space_gauge.is_short() && self.is_intact(newest);
         let older_snapshot = if can_drop_older { None } else { self.kept.older.as_ref() };
         let mut retained_names = vec![newest.file_name()];
-        retained_names.extend(older_snapshot.map(Descriptor::file_name));
+        if let Some(older_snapshot) = older_snapshot {
+            retained_names.push(older_snapshot.file_name());
+        }
 
         // Delete the other snapshots, complete or not. Spare any that is newer than `newest`,
         // because the log might not refer to it yet.
@@ -176,7 +184,7 @@ impl Housekeeper {
         self.pool.release(upto, has_space)
     }
 
-    /// Returns whether a snapshot is readable and undamaged.
+    /// Returns whether a snapshot is readable and undamaged. An intact one is read only once.
     fn is_intact(&self, snapshot: &Descriptor) -> bool {
         if self.verified_index.get() != snapshot.index && self.snapshots.check(snapshot).is_ok() {
             self.verified_index.set(snapshot.index);

@@ -33,16 +33,13 @@ enum NameChange {
     Remove(String),
 }
 
-/// A change to the disk, with the previous contents.
+/// A change to the disk, with what is needed to undo it.
 pub(crate) enum Change {
     /// The previous contents of the file from offset `at` to its end.
-    Written {
-        file: usize,
-        at: usize,
-        old_bytes: Vec<u8>,
-    },
+    Written { file: usize, at: usize, old_bytes: Vec<u8> },
     /// The previous file names.
     Names(BTreeMap<String, usize>),
+    /// The file with this number was synced.
     Synced(usize),
 }
 
@@ -57,9 +54,10 @@ pub(crate) struct Journal {
 /// The contents of a disk, and the faults that it is set to have.
 pub struct State {
     files: Vec<Content>,
+    /// The directory as readers see it: each name with its index into `files`.
     pub(crate) names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
-    unsynced: Vec<NameChange>,
+    unsynced_names: Vec<NameChange>,
     random: Pcg64Mcg,
     pub(crate) journal: Option<Journal>,
     /// The number of changes so far.
@@ -87,7 +85,7 @@ impl MemoryDisk {
             files: Vec::new(),
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
-            unsynced: Vec::new(),
+            unsynced_names: Vec::new(),
             random: Pcg64Mcg::seed_from_u64(seed),
             journal: None,
             changes: 0,
@@ -120,7 +118,7 @@ impl MemoryDisk {
         let survives =
             |random: &mut Pcg64Mcg| if is_torn { random.random_bool(0.5) } else { all_survive };
 
-        for name_change in std::mem::take(&mut state.unsynced) {
+        for name_change in std::mem::take(&mut state.unsynced_names) {
             if survives(&mut state.random) {
                 name_change.apply(&mut state.durable_names);
             }
@@ -161,7 +159,7 @@ impl MemoryDisk {
         copied.files = state.files.clone();
         copied.names = state.names.clone();
         copied.durable_names = state.durable_names.clone();
-        copied.unsynced = state.unsynced.clone();
+        copied.unsynced_names = state.unsynced_names.clone();
         drop(copied);
         copy
     }
@@ -250,7 +248,7 @@ impl State {
             journal.changes.push(Change::Names(self.names.clone()));
         }
         name_change.clone().apply(&mut self.names);
-        self.unsynced.push(name_change);
+        self.unsynced_names.push(name_change);
         self.check_power()
     }
 }
@@ -289,7 +287,7 @@ impl Folder for MemoryDisk {
         let mut state = self.state();
         state.count_change()?;
         state.check_power()?;
-        state.unsynced.clear();
+        state.unsynced_names.clear();
         state.durable_names = state.names.clone();
         Ok(())
     }

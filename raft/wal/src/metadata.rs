@@ -235,7 +235,8 @@ impl LogMetadata {
         if index < self.base.index || index > self.last_index() {
             return None;
         }
-        let started = self.term_starts.partition_point(|start| start.index <= index);
-        Some(self.term_starts[started.checked_sub(1)?].term)
+        // Find the last term that starts at or before the index.
+        let started_terms = self.term_starts.partition_point(|start| start.index <= index);
+        self.term_starts.range(..started_terms).next_back().map(|start| start.term)
     }
 }

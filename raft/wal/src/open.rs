@@ -12,7 +12,7 @@ use crate::error::io_context;
 use crate::files::{Folder, is_full};
 use crate::identity::IdentityFile;
 use crate::metadata::{LogMetadata, Summary};
-use crate::pool::{self, FREE_SEGMENT, OpenSegment, Pool};
+use crate::pool::{self, FREE_SEGMENT, OpenSegment, Pool, UsedSegment};
 use crate::record::{Record, Records};
 use crate::recover::recover;
 use crate::recovery::{Damage, Recovery, Tail};
@@ -52,8 +52,9 @@ pub(crate) struct OpenLog {
     pub(crate) pool: Arc<Pool>,
     pub(crate) writer: Writer,
     pub(crate) snapshots: Snapshots,
-    /// The state without its entries, and the entries.
-    pub(crate) saved: (Saved, Entries),
+    /// The recovered state, without its entries.
+    pub(crate) saved: Saved,
+    pub(crate) entries: Entries,
     pub(crate) metadata: LogMetadata,
     pub(crate) incarnation: u32,
     /// The highest commit index recorded in the log.
@@ -65,8 +66,7 @@ pub(crate) struct ScannedLog {
     pub(crate) replay: Replay,
     pub(crate) extents: Extents,
     pub(crate) tail: Tail,
-    /// The segments that contain batches, each paired with the last log index before that segment.
-    pub(crate) used_segments: VecDeque<(u64, Index)>,
+    pub(crate) used_segments: VecDeque<UsedSegment>,
     /// The segments after the end of the log.
     pub(crate) later_segments: Vec<u64>,
 }
@@ -133,9 +133,9 @@ fn create_log(
     IdentityFile { incarnation: 1, ..owner }.write(&**folder)?;
 
     let entries = Entries { folder: folder.clone(), extents: Extents::default(), base: 0 };
-    let saved = (Saved::default(), entries);
+    let saved = Saved::default();
     let metadata = LogMetadata::default();
-    Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation: 1, committed: 0 })
+    Ok(OpenLog { pool, writer, snapshots, saved, entries, metadata, incarnation: 1, committed: 0 })
 }
 
 /// Removes what an earlier attempt has left, and begins the first segment.
@@ -175,9 +175,8 @@ fn resume_log(
     };
     let RecoveredState { saved, metadata } = replay
         .finish(|snapshot| snapshots.check(snapshot), warn)
-        .map_err(|reason| fault(&**folder, "", None, reason.into()))?;
+        .map_err(|reason| directory_error(&**folder, reason))?;
     let entries = Entries { folder: folder.clone(), extents, base: metadata.base.index };
-    let saved = (saved, entries);
 
     // Everything from here on modifies the directory.
     let incarnation = owner.incarnation.saturating_add(1);
@@ -193,7 +192,7 @@ fn resume_log(
         .map_err(io_context("reopen the log in", &path))?;
 
     let committed = tail.committed.min(metadata.last_index());
-    Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed })
+    Ok(OpenLog { pool, writer, snapshots, saved, entries, metadata, incarnation, committed })
 }
 
 /// Writes the identity file. If the disk is full, makes room by removing `later_segments`, which
@@ -236,8 +235,8 @@ fn resume_writer(
     options: &Options,
 ) -> io::Result<Writer> {
     let file = pool.open(tail.segment)?;
-    let head = SegmentHeader::decode(&file.read_at(0, HEAD as u64)?).map_err(io::Error::other)?;
-    let segment = OpenSegment { number: tail.segment, salt: head.salt, file };
+    let header = SegmentHeader::decode(&file.read_at(0, HEAD as u64)?).map_err(io::Error::other)?;
+    let segment = OpenSegment { number: tail.segment, salt: header.salt, file };
     Writer::resume(pool, segment, tail, summary, options.fsync)
 }
 
@@ -249,7 +248,7 @@ pub(crate) fn read_saved(
     let ScannedLog { replay, extents, .. } = scan_log(&**folder, snapshots.disk())?;
     let RecoveredState { saved, metadata } = replay
         .finish(|snapshot| snapshots.check(snapshot), |error| tracing::warn!("{error}"))
-        .map_err(|reason| fault(&**folder, "", None, reason.into()))?;
+        .map_err(|reason| directory_error(&**folder, reason))?;
     Ok((saved, Entries { folder: folder.clone(), extents, base: metadata.base.index }))
 }
 
@@ -258,7 +257,7 @@ pub(crate) fn read_saved(
 struct AcceptedBatches {
     replay: Replay,
     extents: Extents,
-    used_segments: VecDeque<(u64, Index)>,
+    used_segments: VecDeque<UsedSegment>,
 }
 
 impl AcceptedBatches {
@@ -272,10 +271,12 @@ impl AcceptedBatches {
             self.replay.apply(record)?;
 
             let last = self.replay.last_index();
+            // An entry may have replaced another one at its index, so that index counts as changed.
             unchanged = unchanged.min(if is_entry { last - 1 } else { last });
             // A segment's first record states the last index before the segment.
             if position == 0 && batch.begin == HEAD {
-                self.used_segments.push_back((segment.number, last));
+                self.used_segments
+                    .push_back(UsedSegment { number: segment.number, previous_index: last });
             }
         }
         self.extents.add(segment, batch, unchanged, self.replay.last_index());
@@ -288,7 +289,7 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
     let names = folder.names().map_err(io_context("read", &folder.path("")))?;
     let numbers: Vec<u64> = names.iter().filter_map(|name| pool::segment_number(name)).collect();
     let (Some(first), Some(last)) = (numbers.first(), numbers.last()) else {
-        return Err(fault(folder, "", None, "the directory contains no log".into()));
+        return Err(directory_error(folder, "the directory contains no log".to_owned()));
     };
 
     // Read each segment only when recovery asks for it, and stop at the first error.
@@ -313,7 +314,7 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
         return Err(error);
     }
     recovered.map_err(|Damage { segment, at, what }| {
-        fault(folder, &pool::file_name(segment), Some(at as u64), what)
+        file_error(folder, &pool::file_name(segment), Some(at as u64), what)
     })?;
 
     let AcceptedBatches { replay, extents, used_segments } = accepted;
@@ -331,30 +332,35 @@ pub(crate) fn read_segment(
     let path = folder.path(&name);
     let bytes = match folder.open(&name).and_then(|file| file.read_at(0, u64::MAX)) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            return Err(fault(folder, &name, None, "the segment is missing".into()));
+            return Err(file_error(folder, &name, None, "the segment is missing".into()));
         }
         bytes => bytes.map_err(io_context("read", &path))?,
     };
 
-    let head =
-        check_header(&bytes, disk, number).map_err(|kind| fault(folder, &name, Some(0), kind))?;
-    Ok(Segment { number, salt: head.salt, bytes })
+    let header = check_header(&bytes, disk, number)
+        .map_err(|kind| file_error(folder, &name, Some(0), kind))?;
+    Ok(Segment { number, salt: header.salt, bytes })
 }
 
 fn check_header(bytes: &[u8], disk: u64, number: u64) -> Result<SegmentHeader, Fault> {
-    let head = SegmentHeader::decode(bytes)?;
-    if head.disk != disk {
+    let header = SegmentHeader::decode(bytes)?;
+    if header.disk != disk {
         return Err("the segment belongs to another disk".into());
     }
-    if head.number != number {
+    if header.number != number {
         let reason =
-            format!("the file contains segment {}, which does not match its name", head.number);
+            format!("the file contains segment {}, which does not match its name", header.number);
         return Err(reason.into());
     }
-    Ok(head)
+    Ok(header)
 }
 
-fn fault(folder: &dyn Folder, name: &str, offset: Option<u64>, fault: Fault) -> OpenError {
+/// Returns the error for damage that is not in any one file.
+fn directory_error(folder: &dyn Folder, reason: String) -> OpenError {
+    OpenError::Damaged { file: folder.path(""), byte: None, what: reason }
+}
+
+fn file_error(folder: &dyn Folder, name: &str, offset: Option<u64>, fault: Fault) -> OpenError {
     match fault {
         Fault::Newer => OpenError::Newer(folder.path(name)),
         Fault::Damaged(reason) => {

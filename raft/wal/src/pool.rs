@@ -39,6 +39,13 @@ pub(crate) struct OpenSegment {
     pub(crate) file: Box<dyn Blob>,
 }
 
+/// A segment that contains batches.
+pub(crate) struct UsedSegment {
+    pub(crate) number: u64,
+    /// The last log index before this segment.
+    pub(crate) previous_index: Index,
+}
+
 /// A log's segments, shared by the log thread and the housekeeper.
 pub(crate) struct Pool {
     folder: Arc<dyn Folder>,
@@ -55,8 +62,7 @@ pub(crate) struct Pool {
 
 #[derive(Default)]
 struct State {
-    /// The segments that contain batches, each paired with the last log index before that segment.
-    used_segments: VecDeque<(u64, Index)>,
+    used_segments: VecDeque<UsedSegment>,
     /// The next segment, if it is ready.
     ready: Option<OpenSegment>,
     /// The number of the next segment to be created.
@@ -82,13 +88,12 @@ enum Urgency {
 }
 
 impl Pool {
-    /// Creates a pool from the segments that contain batches, each paired with the last log index
-    /// before that segment. `next` is the number of the next segment to be created.
+    /// Creates a pool. `next` is the number of the next segment to be created.
     pub(crate) fn new(
         folder: Arc<dyn Folder>,
         disk: u64,
         length: u64,
-        used: VecDeque<(u64, Index)>,
+        used: VecDeque<UsedSegment>,
         next: u64,
     ) -> Pool {
         let state = Mutex::new(State { used_segments: used, ready: None, next });
@@ -154,26 +159,28 @@ impl Pool {
         self.folder.open(&file_name(number))
     }
 
-    /// Records that the first batch of a segment is durable. `last` is the last log index before
-    /// that segment.
-    pub(crate) fn mark_used(&self, number: u64, last: Index) {
-        self.state().used_segments.push_back((number, last));
+    /// Records that the first batch of a segment is durable.
+    pub(crate) fn mark_used(&self, segment: UsedSegment) {
+        self.state().used_segments.push_back(segment);
     }
 
     /// Retires the segments that contain no entries after `upto`. One file is kept for reuse if the
     /// disk has enough space.
     pub(crate) fn release(&self, upto: Index, has_space: bool) -> io::Result<()> {
         let _guard = self.lock_files();
-        loop {
-            let first = {
-                let state = self.state();
-                let next = state.used_segments.get(1).filter(|(_, last)| *last <= upto);
-                next.and(state.used_segments.front()).map(|(number, _)| *number)
-            };
-            let Some(first) = first else { return Ok(()) };
-            self.retire_file(first, has_space)?;
+        while let Some(number) = self.oldest_covered_segment(upto) {
+            self.retire_file(number, has_space)?;
             self.state().used_segments.pop_front();
         }
+        Ok(())
+    }
+
+    /// Returns the oldest segment, if it has a successor and contains no entries after `upto`.
+    fn oldest_covered_segment(&self, upto: Index) -> Option<u64> {
+        let state = self.state();
+        let oldest = state.used_segments.front()?;
+        let successor = state.used_segments.get(1)?;
+        if successor.previous_index <= upto { Some(oldest.number) } else { None }
     }
 
     /// Retires a segment. One file is kept for reuse.
@@ -181,14 +188,14 @@ impl Pool {
         self.retire_file(number, true)
     }
 
-    fn retire_file(&self, number: u64, keep: bool) -> io::Result<()> {
+    fn retire_file(&self, number: u64, may_recycle: bool) -> io::Result<()> {
         let name = file_name(number);
         match self.folder.open(&name).and_then(|file| file.length()) {
             // An earlier attempt has already removed it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             length => {
                 let has_spare = self.folder.names()?.iter().any(|name| name == FREE_SEGMENT);
-                if length? == self.length && keep && !has_spare {
+                if length? == self.length && may_recycle && !has_spare {
                     self.folder.rename(&name, FREE_SEGMENT)?;
                 } else {
                     self.folder.remove(&name)?;

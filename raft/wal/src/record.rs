@@ -89,11 +89,7 @@ impl Record<'_> {
             Record::SegmentStart { index, term } => {
                 put_fields(out, SEGMENT_START, &[*index, *term])
             }
-            Record::Hard(hard) => put_fields(
-                out,
-                HARD,
-                &[hard.term, hard.vote.map_or(0, |vote| 1 + u64::from(vote.0))],
-            ),
+            Record::Hard(hard) => put_fields(out, HARD, &[hard.term, encode_vote(hard.vote)]),
             Record::Entry { index, term, command: Some(command) } => {
                 put_fields(out, ENTRY, &[*index, *term, command.len() as u64]);
                 out.extend_from_slice(command);
@@ -116,10 +112,10 @@ impl Record<'_> {
     }
 }
 
-fn put_fields(out: &mut Vec<u8>, kind: u8, numbers: &[u64]) {
+fn put_fields(out: &mut Vec<u8>, kind: u8, fields: &[u64]) {
     out.push(kind);
-    for number in numbers {
-        out.extend_from_slice(&number.to_le_bytes());
+    for field in fields {
+        out.extend_from_slice(&field.to_le_bytes());
     }
 }
 
@@ -132,7 +128,7 @@ impl<'a> Iterator for Records<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         let (kind, rest) = self.0.split_first()?;
         self.0 = rest;
-        let record = self.record(*kind);
+        let record = self.read_record(*kind);
         if record.is_err() {
             self.0 = &[];
         }
@@ -141,35 +137,41 @@ impl<'a> Iterator for Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    fn record(&mut self, kind: u8) -> Result<Record<'a>, Fault> {
+    fn read_record(&mut self, kind: u8) -> Result<Record<'a>, Fault> {
         Ok(match kind {
-            SEGMENT_START => Record::SegmentStart { index: self.number()?, term: self.number()? },
-            HARD => Record::Hard(Hard { term: self.number()?, vote: server(self.number()?)? }),
+            SEGMENT_START => {
+                Record::SegmentStart { index: self.read_u64()?, term: self.read_u64()? }
+            }
+            HARD => {
+                Record::Hard(Hard { term: self.read_u64()?, vote: decode_vote(self.read_u64()?)? })
+            }
             ENTRY => Record::Entry {
-                index: self.number()?,
-                term: self.number()?,
-                command: Some(self.bytes()?),
+                index: self.read_u64()?,
+                term: self.read_u64()?,
+                command: Some(self.read_bytes()?),
             },
-            NO_OP => Record::Entry { index: self.number()?, term: self.number()?, command: None },
-            TRUNCATE => Record::Truncate { from: self.number()? },
+            NO_OP => {
+                Record::Entry { index: self.read_u64()?, term: self.read_u64()?, command: None }
+            }
+            TRUNCATE => Record::Truncate { from: self.read_u64()? },
             SNAPSHOTS => Record::Snapshots(KeptSnapshots {
-                newest: self.snapshot()?,
-                older: self.snapshot()?,
+                newest: self.read_snapshot()?,
+                older: self.read_snapshot()?,
             }),
-            RESET => Record::Reset { index: self.number()?, term: self.number()? },
+            RESET => Record::Reset { index: self.read_u64()?, term: self.read_u64()? },
             CONTINUES => Record::Continues,
             _ => return Err(Fault::Newer),
         })
     }
 
-    fn number(&mut self) -> Result<u64, Fault> {
+    fn read_u64(&mut self) -> Result<u64, Fault> {
         let (number, rest) = self.0.split_first_chunk().ok_or("a record is truncated")?;
         self.0 = rest;
         Ok(u64::from_le_bytes(*number))
     }
 
-    fn bytes(&mut self) -> Result<&'a [u8], Fault> {
-        let length = usize::try_from(self.number()?).ok();
+    fn read_bytes(&mut self) -> Result<&'a [u8], Fault> {
+        let length = usize::try_from(self.read_u64()?).ok();
         let (bytes, rest) = length
             .and_then(|length| self.0.split_at_checked(length))
             .ok_or("a record is truncated")?;
@@ -177,15 +179,19 @@ impl<'a> Records<'a> {
         Ok(bytes)
     }
 
-    fn snapshot(&mut self) -> Result<Option<Descriptor>, Fault> {
-        let bytes = self.bytes()?;
+    fn read_snapshot(&mut self) -> Result<Option<Descriptor>, Fault> {
+        let bytes = self.read_bytes()?;
         if bytes.is_empty() { Ok(None) } else { Descriptor::decode(bytes).map(Some) }
     }
 }
 
-fn server(vote: u64) -> Result<Option<Server>, Fault> {
+/// Encodes a vote: 0 for none, and otherwise 1 + the server's number.
+fn encode_vote(vote: Option<Server>) -> u64 {
+    vote.map_or(0, |Server(number)| 1 + u64::from(number))
+}
+
+fn decode_vote(vote: u64) -> Result<Option<Server>, Fault> {
     let Some(number) = vote.checked_sub(1) else { return Ok(None) };
-    u8::try_from(number)
-        .map(|number| Some(Server(number)))
-        .map_err(|_| format!("invalid server number {number}").into())
+    let id = u8::try_from(number).map_err(|_| format!("invalid server number {number}"))?;
+    Ok(Some(Server(id)))
 }

@@ -69,7 +69,8 @@ impl<'a> Recovery<'a> {
     pub fn accept(&mut self, segment: &Segment, batch: &Batch<'_>) -> Result<(), Damage> {
         (self.on_batch)(segment, batch).map_err(|fault| self.damage(fault))?;
         let tail = &mut self.tail;
-        // This batch proves that all earlier ones are durable if its predecessor was.
+        // If this batch was written after its predecessor was durable, it proves that all earlier
+        // batches are, and becomes the first unproven one.
         if batch.durable + 1 == batch.number {
             tail.unproven = (segment.number, batch.begin);
         }

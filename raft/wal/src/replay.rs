@@ -16,7 +16,7 @@ use raft::core::{Hard, Index, Log, Saved};
 /// The state after the records processed so far.
 #[derive(Debug, Default)]
 pub struct Replay {
-    /// The term of its base is 0 if it is unknown.
+    /// The log so far. The term of its base is 0 if that entry was in a deleted segment.
     log: LogMetadata,
     has_records: bool,
 }
@@ -93,17 +93,15 @@ impl Replay {
     ) -> Result<RecoveredState, String> {
         let kept = self.log.kept.clone();
         self.check_log_follows(kept.newest.as_ref())?;
-        let Err(rejection) = kept.newest.as_ref().map_or(Ok(()), &mut check) else {
-            return Ok(self.into_state(kept));
-        };
+        let Some(newest) = &kept.newest else { return Ok(self.into_state(kept)) };
+        let Err(rejection) = check(newest) else { return Ok(self.into_state(kept)) };
 
         // Fall back to the older snapshot. Without one, the log must be complete from index 1.
         let older = kept.older;
-        let fallback = self
-            .check_log_follows(older.as_ref())
-            .and_then(|()| older.as_ref().map_or(Ok(()), &mut check));
-        if let Err(reason) = fallback {
-            return Err(format!("{rejection}, and {reason}"));
+        let add_rejection = |reason| format!("{rejection}, and {reason}");
+        self.check_log_follows(older.as_ref()).map_err(add_rejection)?;
+        if let Some(older) = &older {
+            check(older).map_err(add_rejection)?;
         }
         warn(&rejection);
         Ok(self.into_state(KeptSnapshots { newest: older, older: None }))

@@ -109,7 +109,7 @@ pub fn batches_read() -> u64 {
 }
 
 /// Returns the number at an offset, or `None` if the data is too short.
-fn number_at(bytes: &[u8], offset: usize) -> Option<u64> {
+fn u64_at(bytes: &[u8], offset: usize) -> Option<u64> {
     bytes.get(offset..)?.first_chunk().map(|number| u64::from_le_bytes(*number))
 }
 
@@ -117,11 +117,11 @@ impl Segment {
     /// Returns the batch at an offset if it is complete and its checksum is correct.
     pub fn batch_at(&self, start: usize) -> Option<Batch<'_>> {
         // Most offsets hold no batch, and this comparison rules them out quickly.
-        if number_at(&self.bytes, start)? != self.salt {
+        if u64_at(&self.bytes, start)? != self.salt {
             return None;
         }
 
-        let read_field = |offset: usize| number_at(&self.bytes, start + offset);
+        let read_field = |offset: usize| u64_at(&self.bytes, start + offset);
         let length = usize::try_from(read_field(batch_offset::LENGTH)?).ok()?;
         let records = self.bytes.get(start + BATCH_HEADER_BYTES..)?.get(..length)?;
 
@@ -143,15 +143,16 @@ impl Segment {
 
     /// Returns all valid batches at or after an offset, skipping any other data between them.
     pub fn batches_after(&self, from: usize) -> impl Iterator<Item = Batch<'_>> {
+        // A batch starts with the salt, at a multiple of 8 bytes.
         let words = self.bytes.get(from..).unwrap_or_default().chunks_exact(8).enumerate();
         let candidates = words.filter(|(_, word)| **word == self.salt.to_le_bytes());
-        candidates.filter_map(move |(word, _)| self.batch_at(from + 8 * word))
+        candidates.filter_map(move |(position, _)| self.batch_at(from + 8 * position))
     }
 }
 
-fn checksum(head: &[u8], records: &[u8]) -> u64 {
+fn checksum(header: &[u8], records: &[u8]) -> u64 {
     let mut hasher = crc32fast::Hasher::new();
-    hasher.update(head);
+    hasher.update(header);
     hasher.update(records);
     hasher.finalize().into()
 }
@@ -160,13 +161,13 @@ fn checksum(head: &[u8], records: &[u8]) -> u64 {
 /// header, followed by the records.
 pub fn seal(bytes: &mut Vec<u8>, salt: u64, number: u64, durable: u64, committed: u64) {
     let length = (bytes.len() - BATCH_HEADER_BYTES) as u64;
-    let (head, records) = bytes.split_at_mut(BATCH_HEADER_BYTES);
+    let (header, records) = bytes.split_at_mut(BATCH_HEADER_BYTES);
     let values = [salt, number, durable, committed, length];
-    for (field, value) in head.chunks_mut(FIELD_BYTES).zip(values) {
+    for (field, value) in header.chunks_mut(FIELD_BYTES).zip(values) {
         field.copy_from_slice(&value.to_le_bytes());
     }
-    let sum = checksum(&head[..batch_offset::CHECKSUM], records);
-    head[batch_offset::CHECKSUM..].copy_from_slice(&sum.to_le_bytes());
+    let sum = checksum(&header[..batch_offset::CHECKSUM], records);
+    header[batch_offset::CHECKSUM..].copy_from_slice(&sum.to_le_bytes());
     bytes.resize(bytes.len().next_multiple_of(8), 0);
 }
 
@@ -181,8 +182,8 @@ pub struct SegmentHeader {
 
 impl SegmentHeader {
     pub(crate) fn encode(self) -> Vec<u8> {
-        let numbers = [MAGIC, VERSION, self.disk, self.number, self.salt];
-        let mut bytes: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
+        let fields = [MAGIC, VERSION, self.disk, self.number, self.salt];
+        let mut bytes: Vec<u8> = fields.iter().flat_map(|number| number.to_le_bytes()).collect();
         bytes.extend(checksum(&bytes, &[]).to_le_bytes());
         bytes.resize(HEAD, 0);
         bytes
@@ -190,7 +191,7 @@ impl SegmentHeader {
 
     /// Decodes and checks a header.
     pub fn decode(bytes: &[u8]) -> Result<SegmentHeader, Fault> {
-        let read_field = |offset: usize| number_at(bytes, offset).ok_or("the file is too short");
+        let read_field = |offset: usize| u64_at(bytes, offset).ok_or("the file is too short");
 
         if read_field(header_offset::MAGIC)? != MAGIC {
             return Err("this file is not a log segment".into());

@@ -137,16 +137,16 @@ impl Snapshots {
         let end = descriptor.length.min(offset.saturating_add(limit as u64));
 
         let mut part = Vec::new();
-        let mut at = offset;
-        while at < end {
-            let chunk = at / CHUNK_BYTES;
+        let mut position = offset;
+        while position < end {
+            let chunk = position / CHUNK_BYTES;
             let bytes = load_chunk(&*file, descriptor, chunk)
                 .map_err(|error| self.add_path(descriptor, error))?;
-            let first = chunk * CHUNK_BYTES;
-            part.extend_from_slice(
-                &bytes[(at - first) as usize..bytes.len().min((end - first) as usize)],
-            );
-            at = first + bytes.len() as u64;
+            let chunk_start = chunk * CHUNK_BYTES;
+            let from = (position - chunk_start) as usize;
+            let to = bytes.len().min((end - chunk_start) as usize);
+            part.extend_from_slice(&bytes[from..to]);
+            position = chunk_start + bytes.len() as u64;
         }
         Ok(part)
     }
@@ -158,19 +158,19 @@ impl Snapshots {
     /// Returns an error if the disk fails.
     pub fn receive(&self, descriptor: &Descriptor) -> io::Result<SnapshotReceiver> {
         let name = format!("{}{PART_SUFFIX}", descriptor.file_name());
-        let mut started = false;
+        let mut is_resumed = false;
         let is_part =
             |name: &String| name.strip_suffix(PART_SUFFIX).and_then(Descriptor::index_in).is_some();
         for other in self.inner.folder.names()?.into_iter().filter(is_part) {
             if other == name {
-                started = true;
+                is_resumed = true;
             } else {
                 self.inner.folder.remove(&other)?;
             }
         }
 
         let folder = &self.inner.folder;
-        let chunks = if started {
+        let chunks = if is_resumed {
             ChunkedFile::resume(folder.open(&name)?)?
         } else {
             ChunkedFile::begin(folder.create(&name)?)
@@ -277,7 +277,9 @@ pub struct SnapshotReader {
 
 impl Read for SnapshotReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        if self.chunk.position() == self.chunk.get_ref().len() as u64 {
+        let is_chunk_used_up = self.chunk.position() == self.chunk.get_ref().len() as u64;
+        if is_chunk_used_up {
+            // After the last chunk, verify the checksum of the whole state.
             if self.next * CHUNK_BYTES >= self.descriptor.length {
                 if self.hasher.clone().finalize() == self.descriptor.checksum {
                     return Ok(0);

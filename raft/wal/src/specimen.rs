@@ -60,7 +60,7 @@ pub struct WrittenBatch {
 /// cheap to make long.
 pub fn long_log(segments: u64, batches_per_segment: u64) -> Vec<Segment> {
     let mut sizes = vec![vec![0; batches_per_segment as usize - 1]; segments as usize];
-    // The other segments end with the batch that says that the log continues.
+    // `intact` adds a batch to every segment but the last, so give that one an extra batch here.
     if let Some(last) = sizes.last_mut() {
         last.push(0);
     }
@@ -93,6 +93,7 @@ impl CrashImage {
 
     fn append(&mut self, segment: &mut Segment, records: &[u8], first: u64, lag: u64) {
         let number = first + self.written.len() as u64;
+        // The log's first batch was synced before any other was written.
         let durable = number.saturating_sub(lag).max(first).min(number - 1);
         let mut bytes = [&[0; BATCH_HEADER_BYTES], records].concat();
         seal(&mut bytes, segment.salt, number, durable, 0);
@@ -199,12 +200,14 @@ impl SimulatedLog {
         self.crash_image(changes, &mut survives)
     }
 
-    /// Not generic, so that it is optimised with this crate.
+    /// The body of `power_cut`. It is not generic, so that it is optimised with this crate.
     fn crash_image(&self, changes: usize, survives: &mut dyn FnMut(usize) -> bool) -> CrashImage {
         let state = self.disk.state();
         let journal = state.journal.as_ref().expect("a log's disk records its changes");
         let (before_failure, after_failure) = journal.changes.split_at(changes);
 
+        // Compute three versions of each file: as written at the moment of the failure, as of its
+        // last sync, and as it survives, which is a mix of the two.
         let mut files = state.contents();
         let names = rewind(&mut files, &state.names, after_failure);
         let synced = rewind_to_last_sync(&files, before_failure);
@@ -218,13 +221,16 @@ impl SimulatedLog {
         let mut written = Vec::new();
         for (name, &file) in names {
             let Some(number) = pool::segment_number(name) else { continue };
-            segments.extend(load_segment(number, &surviving[file]));
+            if let Some(segment) = load_segment(number, &surviving[file]) {
+                segments.push(segment);
+            }
             let Some(intact) = load_segment(number, &files[file]) else { continue };
             for change in before_failure {
                 if let Change::Written { file: written_file, at, .. } = change
                     && *written_file == file
+                    && let Some(batch) = written_batch(&intact, *at, &synced[file])
                 {
-                    written.extend(written_batch(&intact, *at, &synced[file]));
+                    written.push(batch);
                 }
             }
         }

@@ -20,7 +20,7 @@ pub struct SteppedLog {
     write_buffer: WriteBuffer,
     log: LogThread,
     housekeeper: Housekeeper,
-    to_housekeeper: mpsc::Receiver<KeptSnapshots>,
+    updates: mpsc::Receiver<KeptSnapshots>,
     /// The snapshots in the directory.
     pub snapshots: Snapshots,
 }
@@ -32,16 +32,15 @@ impl SteppedLog {
         identity: &Identity,
         options: &Options,
     ) -> Result<(SteppedLog, Saved), OpenError> {
-        let OpenLog {
-            pool, writer, snapshots, saved: (saved, entries), metadata, committed, ..
-        } = open(&folder, identity, options)?;
+        let OpenLog { pool, writer, snapshots, saved, entries, metadata, committed, .. } =
+            open(&folder, identity, options)?;
         let saved = entries.add_to(saved)?;
 
-        let (housekeeper, to_housekeeper) = mpsc::channel();
+        let (to_housekeeper, updates) = mpsc::channel();
         let log = LogThread {
             writer,
             snapshots: snapshots.clone(),
-            housekeeper,
+            to_housekeeper,
             summary: metadata.summary(),
             committed,
             shared_committed: Arc::new(AtomicU64::new(committed)),
@@ -61,7 +60,7 @@ impl SteppedLog {
         );
 
         let write_buffer = WriteBuffer::new(metadata, committed);
-        Ok((SteppedLog { write_buffer, log, housekeeper, to_housekeeper, snapshots }, saved))
+        Ok((SteppedLog { write_buffer, log, housekeeper, updates, snapshots }, saved))
     }
 
     /// Buffers a write, and returns what will be durable after the next sync.
@@ -77,7 +76,8 @@ impl SteppedLog {
 
     /// Records that the log is committed up to `index`.
     pub fn commit(&mut self, index: Index) {
-        if self.write_buffer.commit(index) {
+        let can_notify_log = self.write_buffer.commit(index);
+        if can_notify_log {
             self.log.commit(index);
         }
     }
@@ -94,7 +94,7 @@ impl SteppedLog {
 
     /// Prepares the next segment, deletes obsolete files and measures the free space.
     pub fn maintain(&mut self) -> io::Result<()> {
-        if let Some(snapshots) = self.to_housekeeper.try_iter().last() {
+        if let Some(snapshots) = self.updates.try_iter().last() {
             self.housekeeper.kept = snapshots;
         }
         self.housekeeper.maintain()

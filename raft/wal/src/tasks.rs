@@ -19,7 +19,8 @@ const MAX_STEP_US: u64 = 2_000;
 const STEPS_PER_STALL: u64 = 50;
 const MAX_STALL_US: u64 = 50_000;
 
-/// The log's end of the tasks. Dropping it writes what is left, and ends them.
+/// The state that the two tasks work on. Dropping it handles the remaining requests, closes the log
+/// and ends the tasks.
 pub(crate) struct Tasks {
     log: RefCell<LogThread>,
     requests: RefCell<VecDeque<Request>>,
@@ -64,7 +65,7 @@ impl Drop for Tasks {
     fn drop(&mut self) {
         let log = self.log.get_mut();
         for request in self.requests.take() {
-            log.handle(Some(request));
+            log.handle(request);
         }
         log.close();
     }
@@ -96,7 +97,10 @@ async fn write_log(host: Rc<dyn Host>, tasks: Weak<Tasks>, has_request: Rc<Notif
 
         let Some(tasks) = tasks.upgrade() else { return };
         let request = tasks.requests.borrow_mut().pop_front();
-        tasks.log.borrow_mut().handle(request);
+        match request {
+            Some(request) => tasks.log.borrow_mut().handle(request),
+            None => tasks.log.borrow_mut().on_idle_timeout(),
+        }
     }
 }
 

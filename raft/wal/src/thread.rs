@@ -36,8 +36,8 @@ pub(crate) struct Job {
     pub(crate) bytes: Vec<u8>,
     /// The state of the log after these records.
     pub(crate) summary: Summary,
-    /// Whether the records change the snapshots in use.
-    pub(crate) snapshot: bool,
+    /// Whether the records include a new snapshot.
+    pub(crate) has_snapshot: bool,
     /// The highest index that the server knows to be committed.
     pub(crate) committed: Index,
 }
@@ -54,7 +54,7 @@ pub(crate) enum Request {
 pub(crate) struct LogThread {
     pub(crate) writer: Writer,
     pub(crate) snapshots: Snapshots,
-    pub(crate) housekeeper: Sender<KeptSnapshots>,
+    pub(crate) to_housekeeper: Sender<KeptSnapshots>,
     /// The state of the log after the last batch.
     pub(crate) summary: Summary,
     /// The highest index known to be committed.
@@ -64,7 +64,7 @@ pub(crate) struct LogThread {
     /// Whether a *marker* is needed: an empty batch that proves that the last one is durable, and
     /// records the commit index.
     pub(crate) needs_marker: bool,
-    /// The first error.
+    /// `Ok` until a write fails, and the first error from then on.
     pub(crate) health: io::Result<()>,
 }
 
@@ -73,8 +73,8 @@ impl LogThread {
     pub(crate) fn run(mut self, requests: &Receiver<Request>) {
         loop {
             match requests.recv_timeout(self.idle_timeout().unwrap_or(Duration::MAX)) {
-                Ok(request) => self.handle(Some(request)),
-                Err(RecvTimeoutError::Timeout) => self.handle(None),
+                Ok(request) => self.handle(request),
+                Err(RecvTimeoutError::Timeout) => self.on_idle_timeout(),
                 Err(RecvTimeoutError::Disconnected) => return self.close(),
             }
         }
@@ -87,10 +87,13 @@ impl LogThread {
         if awaits_marker { Some(IDLE_TIMEOUT) } else { None }
     }
 
-    /// Handles a request, or the end of the [idle timeout](Self::idle_timeout).
-    pub(crate) fn handle(&mut self, request: Option<Request>) {
+    pub(crate) fn on_idle_timeout(&mut self) {
+        self.health = self.write_marker();
+    }
+
+    pub(crate) fn handle(&mut self, request: Request) {
         match request {
-            Some(Request::Sync(job, reply)) => {
+            Request::Sync(job, reply) => {
                 if self.health.is_ok() {
                     self.health = job.and_then(|job| self.write_job(job));
                 }
@@ -102,14 +105,13 @@ impl LogThread {
                     self.health = self.rotate();
                 }
             }
-            Some(Request::Committed(index)) if self.health.is_ok() => {
+            Request::Committed(index) if self.health.is_ok() => {
                 // Record the commit index even while the log is idle: if all other servers are
                 // lost, this server is the only record of which entries are committed.
                 self.needs_marker |= index > self.committed;
                 self.commit(index);
             }
-            Some(Request::Committed(_)) => {}
-            None => self.health = self.write_marker(),
+            Request::Committed(_) => {}
         }
     }
 
@@ -128,7 +130,7 @@ impl LogThread {
     /// Writes the data for one sync.
     pub(crate) fn write_job(&mut self, mut job: Job) -> io::Result<()> {
         // A restart needs the snapshot's file as soon as the log refers to it.
-        if job.snapshot
+        if job.has_snapshot
             && let Some(newest) = &job.summary.kept.newest
         {
             self.snapshots.check_exists(newest)?;
@@ -141,14 +143,14 @@ impl LogThread {
         self.summary = job.summary;
         self.commit(job.committed);
 
-        if job.snapshot {
+        if job.has_snapshot {
             if !self.writer.fsync {
                 // The housekeeper is about to delete files that a restart would need if the last
                 // batch were lost.
                 self.write_marker()?;
             }
             // This cannot fail, because the housekeeper outlives this thread.
-            let _ = self.housekeeper.send(self.summary.kept.clone());
+            let _ = self.to_housekeeper.send(self.summary.kept.clone());
         }
         Ok(())
     }
@@ -162,8 +164,10 @@ impl LogThread {
     /// Rotates to a new segment if necessary. This runs after the sync result has been sent, so the
     /// caller does not wait for it.
     pub(crate) fn rotate(&mut self) -> io::Result<()> {
-        if self.writer.rotate(&self.summary, self.committed)? {
-            let _ = self.housekeeper.send(self.summary.kept.clone());
+        let has_rotated = self.writer.rotate(&self.summary, self.committed)?;
+        if has_rotated {
+            // Wake the housekeeper, so that it prepares the next segment.
+            let _ = self.to_housekeeper.send(self.summary.kept.clone());
         }
         Ok(())
     }

@@ -44,11 +44,12 @@ pub struct Wal {
 
 struct Inner {
     write_buffer: RefCell<WriteBuffer>,
+    /// The recovered state, until it is loaded.
     saved: RefCell<Option<(Saved, Entries)>>,
     snapshots: Snapshots,
     space_gauge: Arc<SpaceGauge>,
     incarnation: u32,
-    committed_before: Index,
+    committed_at_open: Index,
     first_segment: String,
     reader: DiskReader,
     workers: Workers,
@@ -142,7 +143,8 @@ impl Wal {
         options: &Options,
         start_workers: impl FnOnce(Work) -> io::Result<Workers>,
     ) -> io::Result<Wal> {
-        let OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed } = opened;
+        let OpenLog { pool, writer, snapshots, saved, entries, metadata, incarnation, committed } =
+            opened;
 
         let space_gauge = Arc::new(SpaceGauge::default());
         let shared_committed = Arc::new(AtomicU64::new(committed));
@@ -153,16 +155,16 @@ impl Wal {
         };
         let first_segment = writer.file_name();
 
-        let (housekeeper, updates) = mpsc::channel();
+        let (to_housekeeper, updates) = mpsc::channel();
         let log = LogThread {
             writer,
             snapshots: snapshots.clone(),
-            housekeeper,
+            to_housekeeper,
             summary: metadata.summary(),
             committed,
             shared_committed,
-            // The summary was written last. It proves that everything before it is durable, and
-            // contains no new data itself.
+            // Opening the log has just written a summary batch, which does a marker's job: it
+            // proves that all earlier batches are durable, and contains no new data itself.
             needs_marker: false,
             health: Ok(()),
         };
@@ -183,11 +185,11 @@ impl Wal {
         let inner = Rc::new(Inner {
             workers: start_workers(Work { pool, log, housekeeper, updates })?,
             write_buffer: RefCell::new(WriteBuffer::new(metadata, committed)),
-            saved: RefCell::new(Some(saved)),
+            saved: RefCell::new(Some((saved, entries))),
             snapshots,
             space_gauge,
             incarnation,
-            committed_before: committed,
+            committed_at_open: committed,
             first_segment,
             reader,
         });
@@ -208,13 +210,13 @@ impl Wal {
         self.inner.write_buffer.borrow().metadata.last_index()
     }
 
-    /// Returns the size in bytes of the entries after `index`. Takes a step for each of them.
+    /// Returns the size in bytes of the entries after `index`, in linear time.
     pub fn bytes_after(&self, index: Index) -> u64 {
         self.inner.write_buffer.borrow().metadata.bytes_after(index)
     }
 
     /// Returns the lowest index after which the entries total at most `bytes`, but at least the
-    /// snapshot's. Takes a step for each of those entries.
+    /// snapshot's. The time is linear in the number of those entries.
     pub fn tail_start(&self, bytes: u64) -> Index {
         self.inner.write_buffer.borrow().metadata.tail_start(bytes)
     }
@@ -240,7 +242,8 @@ impl Wal {
     /// batch carries the index. The entries up to `index` must already have been written to this
     /// log, which is always true of entries that Raft reports as committed.
     pub fn committed(&self, index: Index) {
-        if self.inner.write_buffer.borrow_mut().commit(index) {
+        let can_notify_log = self.inner.write_buffer.borrow_mut().commit(index);
+        if can_notify_log {
             self.inner.send(Request::Committed(index));
         }
     }
@@ -248,7 +251,7 @@ impl Wal {
     /// Returns the commit index found in the log when the directory was opened. More entries may be
     /// committed, but only the cluster can determine that.
     pub fn committed_at_open(&self) -> Index {
-        self.inner.committed_before
+        self.inner.committed_at_open
     }
 
     /// Returns the highest index known to be both committed and durable on this server. The entries

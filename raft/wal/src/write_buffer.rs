@@ -18,7 +18,7 @@ pub(crate) struct WriteBuffer {
     /// Space for the batch header, followed by the records written since the last sync.
     bytes: Vec<u8>,
     /// Whether a snapshot has been written since the last sync.
-    snapshot: bool,
+    has_snapshot: bool,
     /// The highest index that the server knows to be committed.
     pub(crate) committed: Index,
     /// Describes an invalid write, if one occurred. No later write may be stored.
@@ -30,7 +30,7 @@ impl WriteBuffer {
         WriteBuffer {
             metadata,
             bytes: vec![0; BATCH_HEADER_BYTES],
-            snapshot: false,
+            has_snapshot: false,
             committed,
             fault: None,
         }
@@ -60,7 +60,7 @@ impl WriteBuffer {
         {
             self.fault = Some(fault);
         }
-        self.snapshot |= matches!(write, Write::Snapshot(_));
+        self.has_snapshot |= matches!(write, Write::Snapshot(_));
         self.metadata.durable()
     }
 
@@ -74,7 +74,7 @@ impl WriteBuffer {
         let next = Vec::with_capacity(MAX_RESERVED_BYTES.min(2 * self.bytes.len()));
         let bytes = std::mem::replace(&mut self.bytes, next);
         self.bytes.resize(BATCH_HEADER_BYTES, 0);
-        let snapshot = std::mem::take(&mut self.snapshot);
-        Ok(Job { bytes, summary: self.metadata.summary(), snapshot, committed: self.committed })
+        let has_snapshot = std::mem::take(&mut self.has_snapshot);
+        Ok(Job { bytes, summary: self.metadata.summary(), has_snapshot, committed: self.committed })
     }
 }

@@ -10,7 +10,7 @@
 
 use crate::files::{Blob, is_full};
 use crate::metadata::Summary;
-use crate::pool::{OpenSegment, Pool, file_name};
+use crate::pool::{OpenSegment, Pool, UsedSegment, file_name};
 use crate::record::Record;
 use crate::recovery::Tail;
 use crate::segment::{BATCH_HEADER_BYTES, HEAD, seal};
@@ -56,8 +56,8 @@ impl Writer {
             segment.file.write_at(*leftover as u64, &[0; 8])?;
         }
 
-        // After a failed sync, the operating system may consider these bytes written even though
-        // they are not on disk. The only reliable fix is to write them again.
+        // Rewrite the batches that are not known to be durable. After a failed sync, the operating
+        // system may consider them written even though they are not on disk.
         let (unproven_segment, from) = tail.unproven;
         let from = from as u64;
         if unproven_segment == segment.number {
@@ -95,9 +95,10 @@ impl Writer {
 
         let end = self.offset + bytes.len() as u64;
         let page_end = end.next_multiple_of(PAGE_BYTES);
-        // The first write to a page fills it with zeros. Otherwise the operating system would first
-        // read it from disk.
-        if page_end - PAGE_BYTES >= self.offset && page_end <= self.pool.length() {
+        // If the batch is the first to write to its last page, pad it with zeros to the end of that
+        // page. The operating system reads a page from disk before it writes only a part of it.
+        let starts_new_page = page_end - PAGE_BYTES >= self.offset;
+        if starts_new_page && page_end <= self.pool.length() {
             bytes.resize((page_end - self.offset) as usize, 0);
         }
 
@@ -142,7 +143,8 @@ impl Writer {
         let is_first = self.offset == HEAD as u64;
         self.append_durably(|out| summary.encode(out), committed)?;
         if is_first {
-            self.pool.mark_used(self.segment.number, summary.last.index);
+            let number = self.segment.number;
+            self.pool.mark_used(UsedSegment { number, previous_index: summary.last.index });
         }
         Ok(())
     }

@@ -52,11 +52,13 @@ impl Script {
             committed: 0,
             steps: Vec::new(),
         };
-        for (number, line) in text.lines().enumerate() {
+        for (number, line) in (1..).zip(text.lines()) {
             let line = line.split('#').next().unwrap_or("").trim();
-            if !line.is_empty() && script.add(number + 1, line).is_none() {
-                return Err(ScriptError::Syntax { number: number + 1, text: line.to_owned() });
+            if line.is_empty() {
+                continue;
             }
+            let syntax_error = || ScriptError::Syntax { number, text: line.to_owned() };
+            script.add(number, line).ok_or_else(syntax_error)?;
         }
         script.check()?;
         Ok(script)
@@ -96,12 +98,10 @@ impl Script {
         let (verb, rest) = words.split_first()?;
 
         // A line defines the servers or their configuration, or else it is a step.
-        let servers = || servers(rest);
-        let size = || rest.first()?.parse().ok().filter(|size| *size > 0);
         match *verb {
-            "servers" => self.servers = servers()?,
-            "real" => self.real = servers()?,
-            "voters" => self.voters = Some(servers()?),
+            "servers" => self.servers = parse_servers(rest)?,
+            "real" => self.real = parse_servers(rest)?,
+            "voters" => self.voters = Some(parse_servers(rest)?),
             "mode" => {
                 let name = *rest.first()?;
                 // `mode safe` plays a script that was written for an unsafe mode against the safe
@@ -119,8 +119,8 @@ impl Script {
             "skip_redundant" => self.skip_redundant = true,
             "invariants" => self.invariants = true,
             "committed" => self.committed = rest.first()?.parse().ok()?,
-            "max_entries" => self.max_entries = size()?,
-            "max_chunk" => self.max_chunk = size()?,
+            "max_entries" => self.max_entries = parse_size(rest)?,
+            "max_chunk" => self.max_chunk = parse_size(rest)?,
             _ => {
                 let step = parse_step(verb, rest, reason.trim())?;
                 self.steps.push(Line { number, text: text.trim().to_owned(), step });
@@ -130,7 +130,12 @@ impl Script {
     }
 }
 
-fn servers(words: &[&str]) -> Option<Vec<Server>> {
+/// Parses the first word as a number above 0.
+fn parse_size(words: &[&str]) -> Option<usize> {
+    words.first()?.parse().ok().filter(|size| *size > 0)
+}
+
+fn parse_servers(words: &[&str]) -> Option<Vec<Server>> {
     words.iter().map(|word| word.parse().ok()).collect()
 }
 
@@ -164,7 +169,7 @@ fn usage_hint(line: &str) -> String {
 fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
     let reason = reason.to_owned();
     let server_at = |index: usize| rest.get(index)?.parse::<Server>().ok();
-    // The link, if the step applies to all of its messages.
+    // If the line ends in `all`, the words before it select all matching messages, not just one.
     let link_words = rest.strip_suffix(&["all"]);
 
     Some(match verb {
@@ -187,8 +192,10 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
         "cut" if rest.len() == 1 => Step::Cut(link_set(rest[0])?),
         "heal" if rest.is_empty() => Step::Heal(LinkSet::All),
         "heal" if rest.len() == 1 => Step::Heal(link_set(rest[0])?),
-        "settle" => Step::Settle(servers(rest)?),
-        "elect" if rest.get(1) == Some(&"with") => Step::Elect(server_at(0)?, servers(&rest[2..])?),
+        "settle" => Step::Settle(parse_servers(rest)?),
+        "elect" if rest.get(1) == Some(&"with") => {
+            Step::Elect(server_at(0)?, parse_servers(&rest[2..])?)
+        }
         "change" => Step::Change(server_at(0)?, members(rest)?),
         "transfer" => Step::Transfer(server_at(0)?, server_at(1)?),
         "exchange" => {

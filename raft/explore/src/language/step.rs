@@ -165,12 +165,10 @@ pub enum Step {
 impl Step {
     /// Returns the servers that the step names.
     pub fn servers(&self) -> Vec<Server> {
-        let (first, second) = match self {
-            Step::Settle(servers) => return servers.clone(),
-            Step::Elect(candidate, others) => return [&[*candidate], &others[..]].concat(),
-            Step::Change(leader, members) => {
-                return members.others(*leader).into_iter().chain([*leader]).collect();
-            }
+        match self {
+            Step::Settle(servers) => servers.clone(),
+            Step::Elect(candidate, others) => [&[*candidate], &others[..]].concat(),
+            Step::Change(leader, members) => [members.others(*leader), vec![*leader]].concat(),
             Step::Timeout(server, _)
             | Step::Propose(server, _)
             | Step::Snapshot(server, ..)
@@ -178,15 +176,15 @@ impl Step {
             | Step::Crash(server, _)
             | Step::Restart(server)
             | Step::Given(server, _)
-            | Step::ExpectServer { server, .. } => (Some(*server), None),
+            | Step::ExpectServer { server, .. } => vec![*server],
             Step::Cut(links) | Step::Heal(links) => match links {
-                LinkSet::Link(from, to) => (Some(*from), Some(*to)),
-                LinkSet::Around(server) => (Some(*server), None),
-                LinkSet::All => (None, None),
+                LinkSet::Link(from, to) => vec![*from, *to],
+                LinkSet::Around(server) => vec![*server],
+                LinkSet::All => Vec::new(),
             },
             Step::Joined(first, second)
             | Step::Transfer(first, second)
-            | Step::Exchange { between: (first, second), .. } => (Some(*first), Some(*second)),
+            | Step::Exchange { between: (first, second), .. } => vec![*first, *second],
             Step::Deliver(link)
             | Step::DeliverAll(link)
             | Step::Repeat(link)
@@ -200,9 +198,8 @@ impl Step {
             | Step::Answer { link, .. }
             | Step::ExpectAnswer { link, .. }
             | Step::ExpectRequest { link, .. }
-            | Step::ExpectNothing { link, .. } => (Some(link.from), Some(link.to)),
-        };
-        first.into_iter().chain(second).collect()
+            | Step::ExpectNothing { link, .. } => vec![link.from, link.to],
+        }
     }
 }
 

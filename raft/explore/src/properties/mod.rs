@@ -11,7 +11,6 @@
 mod view;
 
 use raft::core::{Index, Saved, Server, Term};
-use raft::observe::operation;
 use raftlab_types::sorted::{SortedMap, sort_short};
 use std::collections::BTreeSet;
 
@@ -47,7 +46,7 @@ impl History {
             let entry = disks.values().find_map(|disk| disk.log.entry(index));
             history.committed.push(entry.map(|entry| Committed {
                 index,
-                entry: (entry.term, operation(entry)),
+                entry: EntryKey::of(entry),
                 commit_term: entry.term,
             }));
         }
@@ -203,15 +202,15 @@ impl Change<'_> {
             }
         }
 
-        for Committed { index, entry: entry @ (entry_term, _), commit_term } in history.committed()
-        {
+        for Committed { index, entry, commit_term } in history.committed() {
             if commit_term < term && !self.current_view().log.has_entry(index, entry) {
                 return violation(
                     "Leader Completeness",
                     "Figure 3, §5.4",
                     format!(
-                        "{me} was elected in term {term} without entry {index} of term \
-                         {entry_term}, which was committed in term {commit_term}"
+                        "{me} was elected in term {term} without entry {index} of term {}, which \
+                         was committed in term {commit_term}",
+                        entry.term
                     ),
                 );
             }
@@ -278,16 +277,16 @@ impl Change<'_> {
                     own_entry.map(|entry| Committed { index, entry, commit_term });
                 continue;
             };
-            if let Some(own_entry @ (own_term, _)) = own_entry
+            if let Some(own_entry) = own_entry
                 && own_entry != known.entry
             {
-                let (known_term, _) = known.entry;
                 return violation(
                     "State Machine Safety",
                     "Figure 3, §5.4.3",
                     format!(
-                        "{me} committed an entry from term {own_term} at index {index}, where an \
-                         entry from term {known_term} was already committed"
+                        "{me} committed an entry from term {} at index {index}, where an \
+                         entry from term {} was already committed",
+                        own_entry.term, known.entry.term
                     ),
                 );
             }
@@ -304,17 +303,15 @@ impl Change<'_> {
     fn check_current_leaders(&self, history: &History) -> Result<(), PropertyViolation> {
         for (leader, view) in self.all() {
             let Some(term) = view.leader_term() else { continue };
-            for Committed { index, entry: entry @ (entry_term, _), commit_term } in
-                history.committed()
-            {
+            for Committed { index, entry, commit_term } in history.committed() {
                 if commit_term < term && !view.log.has_entry(index, entry) {
                     return violation(
                         "Leader Completeness",
                         "Figure 3, §5.4",
                         format!(
-                            "entry {index} of term {entry_term} was committed in term \
-                             {commit_term}, but {leader}, the leader of term {term}, does not \
-                             have it"
+                            "entry {index} of term {} was committed in term {commit_term}, but \
+                             {leader}, the leader of term {term}, does not have it",
+                            entry.term
                         ),
                     );
                 }
@@ -325,7 +322,7 @@ impl Change<'_> {
 
     /// Checks that committed entries are durable on a quorum.
     fn check_durability(&self, history: &History) -> Result<(), PropertyViolation> {
-        for Committed { index, entry: entry @ (entry_term, _), .. } in history.committed() {
+        for Committed { index, entry, .. } in history.committed() {
             let holders = self.servers_with(|view| view.durable.has_entry(index, entry));
             if !self.current_view().electorate.is_quorum(&holders) {
                 let names: Vec<String> = holders.iter().map(Server::to_string).collect();
@@ -335,8 +332,9 @@ impl Change<'_> {
                     "durable majority",
                     "§5.3, §5.4",
                     format!(
-                        "entry {index} of term {entry_term} was committed, but only {names} would \
-                         still have it after a crash"
+                        "entry {index} of term {} was committed, but only {names} would \
+                         still have it after a crash",
+                        entry.term
                     ),
                 );
             }
@@ -348,8 +346,7 @@ impl Change<'_> {
     /// quorum has more up-to-date logs (§5.4.1). A leader that commits an old entry by counting
     /// replicas violates this (Figure 8).
     fn check_electable_servers(&self, history: &History) -> Result<(), PropertyViolation> {
-        for Committed { index, entry: entry @ (entry_term, _), commit_term } in history.committed()
-        {
+        for Committed { index, entry, commit_term } in history.committed() {
             for (server, view) in self.all().filter(|(_, view)| !view.log.has_entry(index, entry)) {
                 let would_vote = |other: &View| view.log.end() >= other.log.end();
                 if view.electorate.is_voter(server)
@@ -359,9 +356,10 @@ impl Change<'_> {
                         "Leader Completeness",
                         "§5.4.1, Figure 8",
                         format!(
-                            "entry {index} of term {entry_term} was committed in term \
+                            "entry {index} of term {} was committed in term \
                              {commit_term}, but {server}, which does not have it, has a log that \
-                             is up to date enough to win an election"
+                             is up to date enough to win an election",
+                            entry.term
                         ),
                     );
                 }
@@ -373,7 +371,7 @@ impl Change<'_> {
 
 fn same_term(first: &LogView, second: &LogView, index: Index) -> bool {
     match (first.entry_at(index), second.entry_at(index)) {
-        (Some((first_term, _)), Some((second_term, _))) => first_term == second_term,
+        (Some(first), Some(second)) => first.term == second.term,
         _ => false,
     }
 }
@@ -394,10 +392,10 @@ impl PropertyMonitor {
     pub fn new(
         disks: &SortedMap<Server, Saved>,
         commit_index: Index,
-        members: bool,
+        membership_can_change: bool,
     ) -> PropertyMonitor {
         PropertyMonitor {
-            membership_can_change: members,
+            membership_can_change,
             views: SortedMap::default(),
             history: History::from_disks(disks, commit_index),
         }
@@ -430,7 +428,7 @@ impl PropertyMonitor {
                 membership_can_change: self.membership_can_change,
             };
             if change.is_relevant() {
-                change.check(&mut self.history).map_err(|broken| (*server, broken))?;
+                change.check(&mut self.history).map_err(|violation| (*server, violation))?;
             }
         }
         Ok(())

@@ -1,17 +1,29 @@
 //! The part of a server's state that the properties depend on.
 
-use raft::core::{Config, Durability, Index, Log, Membership, Role, Saved, State, Term};
+use raft::core::{Config, Durability, Entry, Index, Log, Membership, Role, Saved, State, Term};
 use raft::isolated_core::AnyCore;
 use raft::observe::operation;
 
-/// An entry without its index: its term and the digest of its command.
-pub type EntryKey = (Term, u64);
+/// Identifies an entry among those at the same index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct EntryKey {
+    pub term: Term,
+    /// The digest of its command.
+    pub digest: u64,
+}
+
+impl EntryKey {
+    pub(super) fn of(entry: &Entry) -> EntryKey {
+        EntryKey { term: entry.term, digest: operation(entry) }
+    }
+}
 
 /// A log in a form that can be compared with those of other servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LogView {
-    /// The last index that the snapshot covers, and its term.
-    pub base: (Index, Term),
+    /// The last index that the snapshot covers.
+    pub base_index: Index,
+    pub base_term: Term,
     /// The entries after the snapshot.
     pub entries: Vec<EntryKey>,
 }
@@ -28,11 +40,8 @@ pub struct View {
 
 impl LogView {
     fn from_log(log: &Log) -> LogView {
-        let entries = log.entries();
-        LogView {
-            base: log.base(),
-            entries: entries.iter().map(|entry| (entry.term, operation(entry))).collect(),
-        }
+        let (base_index, base_term) = log.base();
+        LogView { base_index, base_term, entries: log.entries().iter().map(EntryKey::of).collect() }
     }
 
     /// Returns the log that a server would have after a restart from this disk.
@@ -46,26 +55,26 @@ impl LogView {
 
     /// Returns the last index.
     pub fn last(&self) -> Index {
-        self.base.0 + self.entries.len() as Index
+        self.base_index + self.entries.len() as Index
     }
 
     /// Returns the term and index of the last entry, in the order in which vote requests compare
     /// them (§5.4.1).
     pub(super) fn end(&self) -> (Term, Index) {
-        (self.entries.last().map_or(self.base.1, |(term, _)| *term), self.last())
+        (self.entries.last().map_or(self.base_term, |entry| entry.term), self.last())
     }
 
     /// Returns the entry at `index`, or `None` if the snapshot covers it or the log is shorter.
     pub(super) fn entry_at(&self, index: Index) -> Option<EntryKey> {
-        let offset = index.checked_sub(self.base.0 + 1)?;
+        let offset = index.checked_sub(self.base_index + 1)?;
         self.entries.get(usize::try_from(offset).ok()?).copied()
     }
 
     /// Returns whether the log contains the entry. Entries that the snapshot covers count as
     /// present.
     pub(super) fn has_entry(&self, index: Index, entry: EntryKey) -> bool {
-        index < self.base.0
-            || (index == self.base.0 && self.base.1 == entry.0)
+        index < self.base_index
+            || (index == self.base_index && self.base_term == entry.term)
             || self.entry_at(index) == Some(entry)
     }
 }
@@ -84,6 +93,6 @@ impl View {
 
     /// Returns the current term if the server is its leader.
     pub fn leader_term(&self) -> Option<Term> {
-        (self.state.role == Role::Leader).then_some(self.state.term)
+        if self.state.role == Role::Leader { Some(self.state.term) } else { None }
     }
 }

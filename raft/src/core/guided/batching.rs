@@ -1,13 +1,15 @@
 //! The core's part of group commit: several steps share one AppendEntries message.
 //!
-//! Choice: students' code sees only what it must handle anyway, a full window and a lost message.
-//! Reason: `Progress` and `replicate` belong to students, who may rely on what their documentation
+//! A follower's *window* limits the replication messages in flight to it. To keep the students'
+//! `replicate` from sending, the kit makes the window look full for one step.
+//!
+//! Decision: students' code sees only what it must handle anyway, a full window and a lost message.
+//! `Progress` and `replicate` belong to students, who may rely on what their documentation
 //! says. Rejected: a `paused` field, which released solutions would neither declare nor check.
 
 use super::{Core, Effect, Input, Req, Server};
 
-/// A follower's window, which limits the replication messages in flight to it, as it was before it
-/// was presented as full.
+/// A follower's window as it was before it was made to look full.
 struct Window {
     server: Server,
     in_flight: u8,
@@ -30,6 +32,7 @@ impl Core {
         self.step(input, out);
         for Window { server, in_flight, probing } in windows {
             if let Some(progress) = self.progress.get_mut(&server) {
+                // Replace the one pretended message with the real ones.
                 progress.in_flight = progress.in_flight.saturating_sub(1) + in_flight;
                 progress.probing = probing;
             }
@@ -42,8 +45,8 @@ impl Core {
         }
     }
 
-    /// Presents the windows as full, and returns what they were. While the leader is probing, one
-    /// message fills a window, whichever size a student has chosen.
+    /// Makes the windows look full, and returns what they were. Each follower is marked as probing
+    /// with one message in flight, which fills its window whatever size a student has chosen.
     fn fill_windows(&mut self, except: Option<Server>) -> Vec<Window> {
         let mut windows = Vec::new();
         for (&server, progress) in &mut self.progress {
@@ -59,7 +62,12 @@ impl Core {
 
     /// Reports a message as lost instead of sending it, if it carries only the commit index to a
     /// follower that has every entry.
-    fn drop_commit_message(&mut self, follower: Server, out: &mut Vec<Effect>, first: usize) {
+    fn drop_commit_message(
+        &mut self,
+        follower: Server,
+        out: &mut Vec<Effect>,
+        first_effect: usize,
+    ) {
         let last = self.log.last_index();
         let Some(progress) = self.progress.get(&follower) else { return };
         // A heartbeat that confirms reads cannot wait.
@@ -70,10 +78,11 @@ impl Core {
             matches!(effect, Effect::Send { to, req: Req::Append(args), .. }
                 if *to == follower && args.prev_index == last)
         };
-        let Some(position) = out[first..].iter().position(is_commit_message) else { return };
+        let Some(position) = out[first_effect..].iter().position(is_commit_message) else { return };
 
+        // Reporting a loss starts probing. Undo that, because the logs are known to match.
         let probing = progress.probing;
-        out.remove(first + position);
+        out.remove(first_effect + position);
         self.on_entries_failed(follower);
         if let Some(progress) = self.progress.get_mut(&follower) {
             progress.probing = probing;

@@ -28,13 +28,14 @@ impl Core {
         let last = self.log.last_index();
         let has_uncommitted_change =
             self.log.members_at(last).is_some_and(|(index, _)| *index > self.commit);
-        let own_term = self.log.term_at(self.commit) == Some(self.term);
+        // `NoJoint` still waits for a commit in the leader's term. `NoNoopBarrier` omits that step.
+        let awaits_own_commit = self.config.unsafe_mode == Some(UnsafeMode::NoJoint)
+            && self.log.term_at(self.commit) != Some(self.term);
+
         let result = if self.role != Role::Leader {
             let redirect = NotLeader { leader: self.leader };
             Err(ChangeError::NotLeader(redirect))
-        } else if has_uncommitted_change
-            || !own_term && self.config.unsafe_mode == Some(UnsafeMode::NoJoint)
-        {
+        } else if has_uncommitted_change || awaits_own_commit {
             Err(ChangeError::Busy)
         } else {
             self.log.replace_from(last + 1, vec![reserved::entry(self.term, target)]);

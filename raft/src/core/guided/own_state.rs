@@ -1,5 +1,8 @@
-//! Finds the type of `Core::own`. Solutions written for released kits do not define `OwnState`. A
-//! name that is imported into a block hides the one outside it, and a glob import may find nothing.
+//! Chooses the type of `Core::own`: `OwnState` from the student's `election.rs`, or `()` for
+//! solutions written for earlier kits, which do not define it.
+//!
+//! The block below imports everything from `election.rs`. If that includes an `OwnState`, it hides
+//! the fallback outside the block. If not, the import is still valid, and the fallback applies.
 
 use super::Core;
 

@@ -9,9 +9,11 @@ impl Core {
         *configuration_at(self, self.log.last_index()) != self.membership
     }
 
-    /// Lets a server start elections until it knows that its removal is committed (thesis §4.2.2).
-    /// It may be the only one with that entry, and then refuses its vote to all others, who still
-    /// need it. It wins with a majority of the new voters.
+    /// Returns the configuration with which a server campaigns while its own removal is not known
+    /// to be committed (thesis §4.2.2), or `None` at any other time.
+    ///
+    /// The server may be the only one that has the entry with its removal. The others then still
+    /// need its vote, which it refuses because their logs are shorter, so it must be able to win.
     pub(super) fn electorate_while_leaving(&self) -> Option<Membership> {
         if !self.config.members || self.membership.is_voter(self.me) {
             return None;
@@ -20,6 +22,7 @@ impl Core {
         if *index <= self.commit || !configuration_at(self, index - 1).is_voter(self.me) {
             return None;
         }
+        // In this joint configuration, it is a voter, and needs a majority of the new voters.
         Some(Membership::of([self.me]).joint(self.membership.voters().iter().copied()))
     }
 
@@ -46,6 +49,8 @@ impl Core {
         if self.role != Role::Leader && (self.change.is_some() || self.transfer.is_some()) {
             self.stop_leading(out);
         }
+
+        // Propose the commands that were held back during a transfer, once it has ended.
         if self.transfer.is_none() {
             for (id, command) in std::mem::take(&mut self.held) {
                 self.on_propose(id, command, out);
@@ -59,8 +64,9 @@ impl Core {
         effects.retain_mut(|effect| match effect {
             Effect::Apply { command, .. } => !is_reserved(command),
             Effect::Restore(snap) => {
-                let payload_len = split_snapshot(&snap.data).1.len();
-                snap.data.drain(..snap.data.len() - payload_len);
+                let (_, service_state) = split_snapshot(&snap.data);
+                let prefix_len = snap.data.len() - service_state.len();
+                snap.data.drain(..prefix_len);
                 true
             }
             Effect::Send { to, req: Req::PreVote(_) | Req::Vote(_) | Req::VoteNow(_), .. } => {

@@ -101,21 +101,23 @@ pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Elect
         }
 
         for connected in servers.subsets_with(candidate) {
-            let situation: Situation = std::array::from_fn(|at| {
-                if connected.contains(Server(at as u8 + 1)) {
-                    if_connected[at]
+            let situation: Situation = std::array::from_fn(|index| {
+                if connected.contains(Server(index as u8 + 1)) {
+                    if_connected[index]
                 } else {
-                    if_cut_off[at]
+                    if_cut_off[index]
                 }
             });
             let election = Election { candidate, connected, is_after_pre_vote: false };
-            if tried.insert(key(situation)) {
+            let is_new = tried.insert(key(situation));
+            if is_new {
                 elections.push(election);
             }
 
             // If it loses only because of the partition, also cut it off after its pre-vote.
             let can_fail_late = prospects.wins_among(servers) && !prospects.wins_among(connected);
-            if can_fail_late && tried.insert(key(situation) | AFTER_PRE_VOTE) {
+            if can_fail_late && !tried.contains(&(key(situation) | AFTER_PRE_VOTE)) {
+                tried.insert(key(situation) | AFTER_PRE_VOTE);
                 elections.push(Election { is_after_pre_vote: true, ..election });
             }
         }
@@ -139,7 +141,7 @@ impl Election {
         let situation = std::array::from_fn(|position| {
             let server = Server(position as u8 + 1);
             let is_connected = self.connected.contains(server);
-            // Such a server must return to an earlier configuration.
+            // A server whose configuration is later than the winner's will have to discard it.
             let is_ahead = is_connected && cluster.members(server).index > members.index;
             with_flags(members.role_of(server), &[server == self.candidate, is_connected, is_ahead])
         });

@@ -6,7 +6,7 @@ use super::Change;
 use crate::actions::{MAX_CHANGE_MS, MAX_WAIT_MS};
 use crate::cluster::Cluster;
 use crate::set::{Members, Set};
-use raft::core::{Server, Timer};
+use raft::core::{Server, Term, Timer};
 use scenario::{Expectation, ScenarioResult, unmet};
 
 /// Disconnects all other servers, and sends the leader a read and a command.
@@ -23,7 +23,7 @@ pub(super) fn check(
     let can_complete = (change.new.all() - change.old.voters - connected).is_empty()
         && change.old.has_quorum_in(connected)
         && change.new.has_quorum_in(connected);
-    let members = serve(cluster, can_complete, has_reads)?;
+    let members = await_service(cluster, can_complete, has_reads)?;
     if was_complete || !members.has_quorum_in(connected) {
         return check_quorum(cluster, members);
     }
@@ -35,12 +35,14 @@ pub(super) fn check(
 pub(super) fn check_new_leader(cluster: &mut Cluster, has_reads: bool) -> ScenarioResult {
     cluster.world.change = None;
     cluster.forget_reads();
-    serve(cluster, false, has_reads).map(drop)
+    // No client waits for the change any more, so the new leader need not complete it.
+    let can_complete = false;
+    await_service(cluster, can_complete, has_reads).map(drop)
 }
 
 /// Waits until a client is served and the change has ended, or until the connected servers are not
 /// a quorum of the latest configuration. Returns that configuration.
-fn serve(
+fn await_service(
     cluster: &mut Cluster,
     can_complete: bool,
     has_reads: bool,
@@ -125,7 +127,7 @@ struct Client {
     first_command: u64,
     has_reads: bool,
     /// The last leader that got the requests, and its term.
-    last_leader: Option<(Server, u64)>,
+    last_leader: Option<(Server, Term)>,
 }
 
 impl Client {
@@ -135,13 +137,13 @@ impl Client {
             .is_some_and(|leader| self.last_leader != Some((leader, cluster.state(leader).term)))
     }
 
-    fn has_read(&self, cluster: &Cluster) -> bool {
+    fn is_done_reading(&self, cluster: &Cluster) -> bool {
         let is_confirmed = |server| matches!(cluster.answers(server).read, Some(Ok(_)));
         !self.has_reads || cluster.world.connected.iter().any(is_confirmed)
     }
 
     fn is_served(&self, cluster: &Cluster, members: Members) -> bool {
-        self.has_read(cluster)
+        self.is_done_reading(cluster)
             && cluster
                 .lacking(members.all() & cluster.world.connected, self.first_command)
                 .is_empty()
@@ -150,9 +152,10 @@ impl Client {
     /// Sends the leader what has not succeeded yet, if the leader is new or has refused it.
     fn send_requests(&mut self, cluster: &mut Cluster) -> ScenarioResult {
         let Some(leader) = cluster.leader() else { return Ok(()) };
-        let (is_new, answers) = (self.has_new_leader(cluster), cluster.answers(leader));
+        let is_new = self.has_new_leader(cluster);
+        let answers = cluster.answers(leader);
         self.last_leader = Some((leader, cluster.state(leader).term));
-        if !self.has_read(cluster) && (is_new || answers.read.is_some()) {
+        if !self.is_done_reading(cluster) && (is_new || answers.read.is_some()) {
             cluster.read(leader)?;
         }
         if answers.delivered < self.first_command
