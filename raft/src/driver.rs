@@ -532,18 +532,14 @@ impl Driver {
     /// be more to do immediately.
     fn fire_timers(&mut self, cx: &mut Context<'_>) -> bool {
         let now = self.host.now();
-        let due = self
-            .timers
-            .iter()
-            .filter(|(_, deadline)| *deadline <= now)
-            .min_by_key(|(_, deadline)| *deadline);
-        if let Some(&(timer, _)) = due {
+        let earliest = self.timers.iter().min_by_key(|(_, deadline)| *deadline);
+        let Some(&(timer, next)) = earliest else { return false };
+        if next <= now {
             self.timers.remove(&timer);
             self.step(Input::Timer(timer), None);
             return true;
         }
 
-        let Some(next) = self.timers.values().min().copied() else { return false };
         // A timer that is reset to a later time keeps its earlier alarm. One unnecessary wake-up
         // costs less than a new alarm for every heartbeat.
         let alarm = match &mut self.alarm {
