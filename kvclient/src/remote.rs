@@ -155,7 +155,12 @@ impl<H: Handlers> KvService<H> {
 
     /// Records that the response is being sent, and attaches the record's stamp to it.
     fn record_response(&self, kind: KvKind, to: Node, op: Op) {
-        reply_with_stamp(self.host.recorder().record(Event::KvSend { kind, to, op }, None, None));
+        let recorder = self.host.recorder();
+        let stamp = recorder.record(Event::KvSend { kind, to, op }, None, None);
+        // Send no stamp without a trace: the caller would name a cause that is recorded nowhere.
+        if recorder.is_enabled() {
+            reply_with_stamp(stamp);
+        }
     }
 }
 
@@ -199,5 +204,99 @@ impl<H: Handlers> KvRpc for KvService<H> {
 
     async fn status(self, _: Context) -> Status {
         self.handlers.status()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::{KvCall, KvOutcome};
+    use futures::FutureExt;
+    use labrpc::schema::Record;
+    use labrpc::{Disk, Handler, LocalBoxFuture, Packet, Recorder, ServiceHandler, Sink, encode};
+    use std::ops::RangeInclusive;
+
+    struct TestSink {
+        is_enabled: bool,
+    }
+
+    impl Sink for TestSink {
+        fn now_ns(&self) -> u64 {
+            0
+        }
+
+        fn take(&self, _: Record) {}
+
+        fn keeps(&self) -> bool {
+            self.is_enabled
+        }
+    }
+
+    /// A host that provides only a recorder.
+    struct TestHost(Recorder);
+
+    impl Host for TestHost {
+        fn recorder(&self) -> &Recorder {
+            &self.0
+        }
+
+        fn now(&self) -> Duration {
+            unreachable!()
+        }
+
+        fn sleep_until(&self, _: Duration) -> LocalBoxFuture<'static, ()> {
+            unreachable!()
+        }
+
+        fn spawn(&self, _: LocalBoxFuture<'static, ()>) {
+            unreachable!()
+        }
+
+        fn draw(&self, _: RangeInclusive<u64>) -> u64 {
+            unreachable!()
+        }
+
+        fn disk(&self) -> Rc<dyn Disk> {
+            unreachable!()
+        }
+    }
+
+    #[derive(Clone)]
+    struct TestHandlers;
+
+    impl Handlers for TestHandlers {
+        async fn request(&self, _: Request) -> Response {
+            Response::Done(KvOutcome::Done {})
+        }
+
+        async fn forward(&self, _: Server, _: Request) -> Response {
+            unreachable!()
+        }
+
+        fn server_join(&self, _: Server) {}
+
+        fn status(&self) -> Status {
+            unreachable!()
+        }
+    }
+
+    /// Sends one request to a server, and returns the stamp of its response.
+    fn response_stamp(sink: TestSink) -> Option<Stamp> {
+        let me = Node::Server(Server(1));
+        let recorder = Recorder::new(Rc::new(sink), me, 1);
+        let service = KvService::new(Rc::new(TestHost(recorder.clone())), TestHandlers);
+        let handler = ServiceHandler::new(me, recorder.stamps(), service.serve());
+
+        let op = Op { client_id: 1, op_id: 1 };
+        let request = Request { op, call: KvCall::Delete { key: "k".to_owned() } };
+        let body = encode(&KvRpcRequest::Request { request });
+        let response = handler.handle(Packet { from: Node::Client(1), stamp: None, body });
+        response.now_or_never().expect("the handlers never wait").expect("it is valid").stamp
+    }
+
+    #[test]
+    fn a_response_has_a_stamp_only_if_the_server_records_a_trace() {
+        assert!(response_stamp(TestSink { is_enabled: true }).is_some());
+        assert_eq!(response_stamp(TestSink { is_enabled: false }), None);
     }
 }
