@@ -86,11 +86,11 @@ impl Event {
 
     /// Returns the total size of the event's values in bytes, including the previous value.
     pub fn value_bytes(&self) -> usize {
-        let (new, old) = match self {
-            Event::Put(new, old) => (new.value.len(), old),
-            Event::Delete(_, _, old) => (0, old),
+        let (new_bytes, previous) = match self {
+            Event::Put(pair, previous) => (pair.value.len(), previous),
+            Event::Delete(_, _, previous) => (0, previous),
         };
-        new + old.as_ref().map_or(0, |old| old.value.len())
+        new_bytes + previous.as_ref().map_or(0, |previous| previous.value.len())
     }
 
     /// The revision of the change.

@@ -102,22 +102,22 @@ impl PartialOrd for Bytes {
 
 impl Ord for Bytes {
     #[inline(always)]
-    fn cmp(&self, second: &Bytes) -> Ordering {
-        match (&self.0, &second.0) {
+    fn cmp(&self, other: &Bytes) -> Ordering {
+        match (&self.0, &other.0) {
             // Compare two inline strings as numbers, and then by length. The padding is zeros, so
             // this gives the order of the slices without a call to `memcmp`.
             (
                 Repr::Inline { length, bytes },
-                Repr::Inline { length: other_length, bytes: other },
+                Repr::Inline { length: other_length, bytes: other_bytes },
             ) => {
                 let (start, end) = to_words(bytes);
-                let (other_start, other_end) = to_words(other);
+                let (other_start, other_end) = to_words(other_bytes);
                 if start != other_start {
                     return start.cmp(&other_start);
                 }
                 end.cmp(&other_end).then(length.cmp(other_length))
             }
-            _ => compare_slices(self, second),
+            _ => compare_slices(self, other),
         }
     }
 }
@@ -132,8 +132,9 @@ fn compare_slices(first: &Bytes, second: &Bytes) -> Ordering {
 /// overlap, which does not change the order.
 #[inline]
 fn to_words(bytes: &[u8; MAX_INLINE_BYTES]) -> (u128, u64) {
-    let first = bytes.first_chunk().map_or(0, |first| u128::from_be_bytes(*first));
-    (first, bytes.last_chunk().map_or(0, |last| u64::from_be_bytes(*last)))
+    let start = bytes.first_chunk().expect("the array has more than 16 bytes");
+    let end = bytes.last_chunk().expect("the array has more than 8 bytes");
+    (u128::from_be_bytes(*start), u64::from_be_bytes(*end))
 }
 
 impl Hash for Bytes {

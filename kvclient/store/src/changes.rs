@@ -10,6 +10,8 @@
 
 use crate::history::{Change, Changes};
 use crate::record::Version;
+use crate::request::NO_LEASE;
+use crate::store::Gap;
 use crate::versions::Versions;
 use crate::{Bytes, CommandError, Event, Keys, Revision, Store};
 
@@ -28,11 +30,12 @@ const BYTES_PER_CLEANUP_STEP: u64 = 20;
 impl Store {
     /// Compacts the history before this revision.
     pub(crate) fn compact(&mut self, revision: Revision) {
+        // A revision in a gap does not exist here, so use the first one after the gap.
         let revision = self.gap_end(revision).unwrap_or(revision);
         let allowed = self.compacted..=self.revision;
         assert!(allowed.contains(&revision), "compaction to {revision}, outside {allowed:?}");
-        let previous = std::mem::replace(&mut self.compacted, revision);
-        self.gaps.retain(|(_, first)| *first > revision);
+        let previously_compacted = std::mem::replace(&mut self.compacted, revision);
+        self.gaps.retain(|gap| gap.first_after > revision);
 
         // Account for the newly compacted changes; they are freed later, in steps. Those at
         // `revision` itself can still be watched, so only their deletions are counted.
@@ -41,7 +44,7 @@ impl Store {
             if change.revision > revision {
                 break;
             }
-            if change.revision > previous {
+            if change.revision > previously_compacted {
                 *tombstone_bytes += change.tombstone_bytes();
             }
             if change.revision < revision {
@@ -56,9 +59,9 @@ impl Store {
     /// readable. Clients that watched the old cluster past the backup's last revision must reread
     /// everything.
     pub fn start_from_backup(&mut self, revision: Revision) {
-        let last = self.revision;
-        self.revision = revision.max(last + 1);
-        self.gaps.push((last, self.revision));
+        let last_before = self.revision;
+        self.revision = revision.max(last_before + 1);
+        self.gaps.push(Gap { last_before, first_after: self.revision });
     }
 
     /// Starts a new cluster from this store, which may be missing acknowledged writes from the old
@@ -80,10 +83,11 @@ impl Store {
                 value: Some(value),
                 created: revision,
                 version: 1,
-                lease: 0,
+                lease: NO_LEASE,
             };
             store.add_version(&key, |_| version);
         }
+        // With a minimum of 0, revisions resume just after `revision`.
         store.start_without_history(0);
         store
     }
@@ -92,9 +96,9 @@ impl Store {
     /// not count.
     pub fn oldest_of_latest(&self, count: u64) -> Revision {
         let mut oldest = self.revision.saturating_sub_unsigned(count.saturating_sub(1));
-        for (last, first) in self.gaps.iter().rev() {
-            if oldest < *first {
-                oldest = oldest.saturating_sub(first - last - 1);
+        for gap in self.gaps.iter().rev() {
+            if oldest < gap.first_after {
+                oldest = oldest.saturating_sub(gap.skipped_count());
             }
         }
         oldest
@@ -224,10 +228,12 @@ impl Store {
         if from < self.compacted {
             return Err(CommandError::Compacted(self.compacted));
         }
-        // A client that resumes at the first revision after a gap has seen everything before the
-        // gap.
-        if let Some(first) = self.gap_end(from - 1).filter(|first| from < *first) {
-            return Err(CommandError::Compacted(first));
+        // The client has seen the revision before `from`. If that is in a gap, the client has seen
+        // changes that this store lacks. The exception is a watch that starts just after the gap.
+        if let Some(first_after_gap) = self.gap_end(from - 1)
+            && from < first_after_gap
+        {
+            return Err(CommandError::Compacted(first_after_gap));
         }
         let compacted = self.compacted;
         Ok(EventScan { events: Vec::new(), next: from, offset: 0, limit, bytes: 0, compacted })
@@ -260,8 +266,8 @@ impl EventScan {
 
     /// Scans up to `budget` changes. Returns true once the batch is complete.
     pub fn step(&mut self, store: &Store, keys: &Keys, budget: usize) -> bool {
-        let first = store.changes.position_of(self.next) + self.offset;
-        for (scanned_count, change) in store.changes.list.range(first..).enumerate() {
+        let start = store.changes.position_of(self.next) + self.offset;
+        for (scanned_count, change) in store.changes.list.range(start..).enumerate() {
             if change.revision != self.next {
                 self.next = change.revision;
                 self.offset = 0;
@@ -282,30 +288,33 @@ impl EventScan {
             }
 
             // The state before the compacted revision is no longer available.
-            let has_old = change.revision > self.compacted;
-            let versions = store.keys.get(&change.key);
-            let event = versions.and_then(|versions| event(change, versions, has_old));
-            self.bytes += change.key.len() + event.as_ref().map_or(0, Event::value_bytes);
-            self.events.extend(event);
+            let has_previous = change.revision > self.compacted;
+            self.bytes += change.key.len();
+            if let Some(versions) = store.keys.get(&change.key)
+                && let Some(event) = to_event(change, versions, has_previous)
+            {
+                self.bytes += event.value_bytes();
+                self.events.push(event);
+            }
         }
         self.next = self.next.max(store.revision + 1);
         true
     }
 }
 
-/// Returns the event for a change. `has_old` says whether the state before it is available.
-fn event(change: &Change, versions: Versions<'_>, has_old: bool) -> Option<Event> {
+/// Returns the event for a change. `has_previous` says whether the state before it is available.
+fn to_event(change: &Change, versions: Versions<'_>, has_previous: bool) -> Option<Event> {
     let Change { revision, order, ref key, .. } = *change;
     let new = versions.version_for_change(revision, order)?;
 
     // As in etcd, the previous pair is the one before the whole revision, and a new key has none.
-    let old = if has_old && new.created != revision {
-        versions.at(revision - 1).and_then(|old| old.pair(key))
+    let previous = if has_previous && new.created != revision {
+        versions.at(revision - 1).and_then(|version| version.pair(key))
     } else {
         None
     };
     Some(match new.pair(key) {
-        Some(pair) => Event::Put(pair, old),
-        None => Event::Delete(key.clone(), revision, old),
+        Some(pair) => Event::Put(pair, previous),
+        None => Event::Delete(key.clone(), revision, previous),
     })
 }

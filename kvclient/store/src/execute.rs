@@ -5,6 +5,7 @@
 
 use crate::history::Change;
 use crate::record::{Version, VersionRef};
+use crate::request::NO_LEASE;
 use crate::store::LeaseState;
 use crate::{
     Answer, Bytes, Command, CommandError, Delete, Done, LeaseId, Operation, Pair, Put, Read,
@@ -45,7 +46,7 @@ impl PlannedOperation<'_> {
                 PlannedOperation::Delete(delete) => deletes.push(delete),
                 PlannedOperation::Put(put)
                     if put.requires_existing_key()
-                        && deletes.iter().any(|step| step.keys.contains(&put.key)) =>
+                        && deletes.iter().any(|delete| delete.keys.contains(&put.key)) =>
                 {
                     return Err(CommandError::NothingToKeep);
                 }
@@ -219,9 +220,9 @@ impl Store {
             Operation::Put(put) => PlannedOperation::Put(put),
             Operation::Delete(delete) => PlannedOperation::Delete(delete),
             Operation::Txn(txn) => {
-                let succeeded = txn.compare.iter().all(|item| self.condition_holds(item));
+                let succeeded = txn.compare.iter().all(|compare| self.condition_holds(compare));
                 let branch = if succeeded { &txn.success } else { &txn.failure };
-                let branch = branch.iter().map(|item| self.plan(item)).collect();
+                let branch = branch.iter().map(|operation| self.plan(operation)).collect();
                 PlannedOperation::Txn { succeeded, branch }
             }
         }
@@ -248,7 +249,7 @@ impl Store {
             return Err(CommandError::NothingToKeep);
         }
         let is_lease_known =
-            put.lease.is_none_or(|lease| lease == 0 || self.leases.contains_key(&lease));
+            put.lease.is_none_or(|lease| lease == NO_LEASE || self.leases.contains_key(&lease));
         if is_lease_known { Ok(()) } else { Err(CommandError::NoLease) }
     }
 
@@ -269,8 +270,9 @@ impl Store {
 
     /// Reads during a command. The result is empty if the command's results are omitted.
     fn read_pending(&self, read: &Read, pending: &mut PendingRevision) -> ReadResult {
-        let Some(result) = pending.result_bytes.and_then(|left| self.read_within(read, left))
-        else {
+        let Some(bytes_left) = pending.result_bytes else { return ReadResult::default() };
+        let Some(result) = self.read_within(read, bytes_left) else {
+            // The result does not fit, so omit all results from now on.
             pending.result_bytes = None;
             return ReadResult::default();
         };
@@ -316,7 +318,7 @@ impl Store {
                 value: Some(value.expect("a preserved value has been checked to exist").clone()),
                 created: old.map_or(pending.revision, |old| old.created),
                 version: old.map_or(0, |old| old.version) + 1,
-                lease: put.lease.unwrap_or(old.map_or(0, |old| old.lease)),
+                lease: put.lease.unwrap_or(old.map_or(NO_LEASE, |old| old.lease)),
             }
         });
         pending.change_count += 1;
@@ -335,7 +337,7 @@ impl Store {
                 value: None,
                 created: 0,
                 version: 0,
-                lease: 0,
+                lease: NO_LEASE,
             }
         });
         pending.change_count += 1;
@@ -350,19 +352,19 @@ impl Store {
         key: &Bytes,
         next: impl FnOnce(Option<VersionRef<'_>>) -> Version,
     ) -> Change {
-        let mut old_lease = 0;
+        let mut old_lease = NO_LEASE;
         let (key, new) = self.keys.push(key, |old| {
-            old_lease = old.map_or(0, |old| old.lease);
+            old_lease = old.map_or(NO_LEASE, |old| old.lease);
             next(old)
         });
-        let new_lease = if new.value.is_some() { new.lease } else { 0 };
+        let new_lease = if new.value.is_some() { new.lease } else { NO_LEASE };
         if old_lease != new_lease {
             self.move_key(&key, old_lease, new_lease);
         }
         Change::new(key, &new)
     }
 
-    /// Moves a key from one lease's list to another's. 0 stands for no lease. The old lease is
+    /// Moves a key from one lease's list to another's. Either may be [`NO_LEASE`]. The old lease is
     /// already gone if it is being revoked.
     fn move_key(&mut self, key: &Bytes, from: LeaseId, to: LeaseId) {
         if let Some(lease) = self.leases.get_mut(&from) {
@@ -371,7 +373,7 @@ impl Store {
                 self.attached_count -= 1;
             }
         }
-        if to != 0
+        if to != NO_LEASE
             && let Some(lease) = self.leases.get_mut(&to)
         {
             let is_new = lease.keys.insert(key.clone());

@@ -95,7 +95,7 @@ impl Index {
         if version.value.is_none() {
             let (key, records) = match self.live.remove(key) {
                 Some(entry) => entry,
-                None => self.take_missing(key),
+                None => self.take_history_of_missing(key),
             };
             self.bytes += DELETION_BYTES;
             self.last_deletion = self.last_deletion.max(version.modified);
@@ -111,7 +111,7 @@ impl Index {
             records.push(record);
             return (key.clone(), version);
         }
-        let (key, mut records) = self.take_missing(key);
+        let (key, mut records) = self.take_history_of_missing(key);
         records.push(record);
         self.live.insert(key.clone(), records);
         (key, version)
@@ -119,7 +119,7 @@ impl Index {
 
     /// Removes and returns the history of a key that does not exist. If it was deleted, the
     /// deletion becomes an ordinary record, because another version is about to follow it.
-    fn take_missing(&mut self, key: &Bytes) -> (Bytes, Records) {
+    fn take_history_of_missing(&mut self, key: &Bytes) -> (Bytes, Records) {
         let Some((key, DeletedKey { mut records, deletion })) = self.deleted.remove(key) else {
             self.bytes += KEY_SLOT_BYTES + key.heap_bytes();
             return (key.clone(), Records::None);

@@ -17,6 +17,8 @@ pub enum Keys {
 impl Keys {
     /// Returns the range of all keys with this prefix.
     pub fn with_prefix(prefix: &[u8]) -> Keys {
+        // The range ends at the prefix with its last byte incremented. Trailing 0xff bytes cannot
+        // be incremented and are dropped; if there are no others, the range has no end.
         let last = prefix.iter().rposition(|byte| *byte != u8::MAX);
         let Some(last) = last else { return Keys::From(prefix.into()) };
         let mut end = prefix[..=last].to_vec();
@@ -41,6 +43,7 @@ impl Keys {
 
     /// Returns the part of the range after this key.
     pub fn after(&self, key: &[u8]) -> Keys {
+        // Appending a zero byte gives the smallest key that is greater.
         let next = [key, &[0]].concat().into();
         match self {
             // An inverted range, which is empty.

@@ -62,23 +62,24 @@ impl Store {
     }
 
     pub(crate) fn check_revision(&self, read: &Read) -> Result<(), CommandError> {
-        match read.revision {
-            Some(revision) if revision > self.revision => Err(CommandError::Future(self.revision)),
-            Some(revision) if revision < self.compacted => {
-                Err(CommandError::Compacted(self.compacted))
-            }
-            Some(revision) => {
-                self.gap_end(revision).map_or(Ok(()), |first| Err(CommandError::Compacted(first)))
-            }
-            None => Ok(()),
+        let Some(revision) = read.revision else { return Ok(()) };
+        if revision > self.revision {
+            return Err(CommandError::Future(self.revision));
         }
+        if revision < self.compacted {
+            return Err(CommandError::Compacted(self.compacted));
+        }
+        // To a client, a revision in a gap looks compacted.
+        if let Some(first_after_gap) = self.gap_end(revision) {
+            return Err(CommandError::Compacted(first_after_gap));
+        }
+        Ok(())
     }
 
     /// If this revision falls in a gap, meaning that only an earlier cluster could have used it,
     /// returns the first revision after the gap.
     pub(crate) fn gap_end(&self, revision: Revision) -> Option<Revision> {
-        let gap = self.gaps.iter().find(|(last, first)| (last + 1..*first).contains(&revision));
-        gap.map(|(_, first)| *first)
+        self.gaps.iter().find(|gap| gap.contains(revision)).map(|gap| gap.first_after)
     }
 
     pub(crate) fn read_all(&self, read: &Read) -> ReadResult {
@@ -91,7 +92,9 @@ impl Store {
         let revision = read.revision.unwrap_or(Revision::MAX);
         let mut collector = Collector::default();
         for (key, versions) in self.keys.range(&read.keys, revision) {
-            if let Some(version) = versions.at(revision).filter(|version| version.value.is_some()) {
+            if let Some(version) = versions.at(revision)
+                && version.value.is_some()
+            {
                 collector.add(read, key, version);
             }
             if collector.bytes() > max_bytes {
@@ -176,21 +179,25 @@ impl Collector {
             return;
         }
 
-        // In key order, the pairs after the limit are simply left out.
-        result.more = read.limit == Some((result.pairs.len() + sorted.len()) as u64);
+        // If the earlier pairs have reached the limit, the result must leave one out.
+        let pair_count = (result.pairs.len() + sorted.len()) as u64;
+        let is_full = read.limit.is_some_and(|limit| pair_count >= limit);
+        result.more = is_full;
+
+        // In key order, that is the new pair.
         let Some((field, is_descending)) = read.order else {
-            if !result.more {
+            if !is_full {
                 result.pairs.push(pair_for(read, key, version));
             }
             return;
         };
 
-        // In any other order, the new pair may displace the last one.
+        // In any other order, it is the pair that sorts last, which may be an earlier one.
         let value = SortValue::of(field, key, version);
         let rank =
             if is_descending { Rank::Descending(Reverse(value)) } else { Rank::Ascending(value) };
         sorted.insert((rank, result.count), pair_for(read, key, version));
-        if result.more {
+        if is_full {
             sorted.pop_last();
         }
     }

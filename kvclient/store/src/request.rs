@@ -14,6 +14,9 @@ pub type Revision = i64;
 /// The ID of a lease; 0 means no lease.
 pub type LeaseId = i64;
 
+/// The lease ID of a key that is not attached to a lease.
+pub(crate) const NO_LEASE: LeaseId = 0;
+
 /// Reads pairs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Read {
@@ -169,9 +172,9 @@ impl Operation {
         match self {
             Operation::Read(read) if read.only_count => 0,
             Operation::Read(read) => max_keys(&read.keys).min(read.limit.unwrap_or(u64::MAX)),
-            Operation::Put(put) => put.previous.into(),
+            Operation::Put(put) if put.previous => 1,
             Operation::Delete(delete) if delete.previous => max_keys(&delete.keys),
-            Operation::Delete(_) => 0,
+            Operation::Put(_) | Operation::Delete(_) => 0,
             Operation::Txn(txn) => {
                 let operations = txn.success.iter().chain(&txn.failure);
                 operations.map(Operation::max_pairs).fold(0, u64::saturating_add)
@@ -253,6 +256,10 @@ impl Command {
     pub const KINDS: u32 = 8;
     /// The number of command kinds in the first version that included this store.
     pub const KINDS_IN_FIRST_VERSION: u32 = 4;
+    /// The number of command kinds up to and including [`Command::SetMetadata`].
+    pub(crate) const KINDS_WITH_METADATA: u32 = 7;
+    /// The number of command kinds up to and including [`Command::Auth`].
+    pub(crate) const KINDS_WITH_AUTH: u32 = 8;
 
     /// Returns the command that grants a lease with this ID.
     pub fn grant(lease: LeaseId, seconds: i64) -> Command {
@@ -269,10 +276,11 @@ impl Command {
             Command::Do(_) | Command::Compact(_) | Command::Grant { .. } | Command::Revoke(_) => {
                 Command::KINDS_IN_FIRST_VERSION
             }
+            // A later kind needs all kinds up to its own position in the enum.
             Command::GrantNegative { .. } => 5,
             Command::DoOverlapping(_) => 6,
-            Command::SetMetadata { .. } => 7,
-            Command::Auth(_) => 8,
+            Command::SetMetadata { .. } => Command::KINDS_WITH_METADATA,
+            Command::Auth(_) => Command::KINDS_WITH_AUTH,
         }
     }
 }

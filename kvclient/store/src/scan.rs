@@ -82,8 +82,8 @@ pub struct Scan {
     transactions: Vec<OpenTransaction>,
     /// The result of the current read so far.
     collector: Collector,
-    /// Whether the current condition holds so far; `None` until it has met a key.
-    holds: Option<bool>,
+    /// The result of the current condition so far.
+    condition: ConditionProgress,
     /// The number of pairs that earlier reads have returned.
     pair_count: usize,
 }
@@ -118,7 +118,7 @@ impl Scan {
             pending: vec![Task::Run(operation)],
             transactions: Vec::new(),
             collector: Collector::default(),
-            holds: None,
+            condition: ConditionProgress::NoKeys,
             pair_count: 0,
         }
     }
@@ -162,7 +162,7 @@ impl Scan {
 
     /// Works on the next pending operation, and returns its result once it has one.
     fn advance(&mut self, store: &Store, budget: &mut usize) -> Result<Option<Done>, CommandError> {
-        let Scan { start, pending, transactions, collector, holds, pair_count } = self;
+        let Scan { start, pending, transactions, collector, condition, pair_count } = self;
         match pending.last_mut().expect("the operation has not been answered") {
             Task::Run(Operation::Read(read)) => {
                 // Collect the next keys, and remember where to resume.
@@ -184,7 +184,7 @@ impl Scan {
             Task::Run(Operation::Txn(txn)) => {
                 // Check one condition per call, and remove it if it holds.
                 if let Some(compare) = txn.compare.last_mut() {
-                    match check_condition(store, start.revision, compare, holds, budget) {
+                    match check_condition(store, start.revision, compare, condition, budget) {
                         ConditionState::Undecided => return Ok(None),
                         ConditionState::Holds => {
                             txn.compare.pop();
@@ -205,12 +205,21 @@ impl Scan {
             }
             Task::Run(_) => panic!("operations that write must be executed as commands"),
             Task::EndTransaction => {
-                let ended = transactions.pop();
-                return Ok(ended.map(|ended| Done::Txn(ended.succeeded, ended.answers)));
+                let OpenTransaction { succeeded, answers } =
+                    transactions.pop().expect("each open transaction has one such task");
+                return Ok(Some(Done::Txn(succeeded, answers)));
             }
         }
         Ok(None)
     }
+}
+
+/// What the keys that a condition has been checked against say about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ConditionProgress {
+    NoKeys,
+    AllSatisfy,
+    Violated,
 }
 
 enum ConditionState {
@@ -220,27 +229,34 @@ enum ConditionState {
     Undecided,
 }
 
-/// Checks a condition against its next keys, and removes them from it. `holds` carries the result
-/// for the earlier keys, and is reset once the condition is decided.
+/// Checks a condition against its next keys, and removes them from it. `progress` carries the
+/// result for the earlier keys, and is reset once the condition is decided.
 fn check_condition(
     store: &Store,
     revision: Revision,
     compare: &mut Compare,
-    holds: &mut Option<bool>,
+    progress: &mut ConditionProgress,
     budget: &mut usize,
 ) -> ConditionState {
     let mut keys = compare.keys.clone();
     let is_done = store.visit(&mut keys, revision, budget, |_, version| {
-        if *holds != Some(false) {
-            *holds = Some(satisfies(compare, version));
+        if *progress != ConditionProgress::Violated {
+            *progress = if satisfies(compare, version) {
+                ConditionProgress::AllSatisfy
+            } else {
+                ConditionProgress::Violated
+            };
         }
     });
     compare.keys = keys;
-    if !is_done && *holds != Some(false) {
-        return ConditionState::Undecided;
-    }
 
-    // A condition that has met no key is compared with a missing key.
-    let result = holds.take().unwrap_or_else(|| satisfies(compare, VersionRef::default()));
-    if result { ConditionState::Holds } else { ConditionState::Fails }
+    let holds = match *progress {
+        ConditionProgress::Violated => false,
+        _ if !is_done => return ConditionState::Undecided,
+        ConditionProgress::AllSatisfy => true,
+        // A condition on a range without keys is compared with a missing key.
+        ConditionProgress::NoKeys => satisfies(compare, VersionRef::default()),
+    };
+    *progress = ConditionProgress::NoKeys;
+    if holds { ConditionState::Holds } else { ConditionState::Fails }
 }

@@ -7,7 +7,7 @@
 use crate::auth::Auth;
 use crate::history::{CHUNK_LEN, Change};
 use crate::record::{Version, VersionRef};
-use crate::store::LeaseState;
+use crate::store::{Gap, LeaseState};
 use crate::{Bytes, Keys, LeaseId, Revision, Store};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -95,12 +95,12 @@ impl Store {
         self.readers.push(Arc::downgrade(&floor));
         let revision = self.revision;
         let compacted = self.compacted;
-        let gaps = self.gaps.clone();
+        let gaps = self.gaps.iter().map(|gap| (gap.last_before, gap.first_after)).collect();
         let head = Head { revision, compacted, gaps, leases: self.leases().collect() };
         Snapshot {
             head,
             metadata: self.metadata.clone(),
-            auth: self.auth.is_used().then(|| self.auth.clone()),
+            auth: if self.auth.is_used() { Some(self.auth.clone()) } else { None },
             next_key: Some(Bytes::default()),
             collected: Vec::new(),
             missing_count: self.count() as i64,
@@ -143,9 +143,9 @@ impl Snapshot {
         }
         let Head { compacted, revision, .. } = self.head;
         let mut steps_left = MAX_STEPS;
-        let Some(first) = self.next_key.take() else { return Next::End };
+        let Some(start_key) = self.next_key.take() else { return Next::End };
 
-        for (key, versions) in store.keys.range(&Keys::From(first), Revision::MIN) {
+        for (key, versions) in store.keys.range(&Keys::From(start_key), Revision::MIN) {
             let visible = versions.visible_versions(compacted, revision, self.collected.len());
             let is_omitted = self.omits_long_histories && visible.len() > LONG_HISTORY;
 
@@ -182,8 +182,8 @@ impl Snapshot {
         }
 
         assert_eq!(self.missing_count, 0, "the snapshot does not have the store's keys");
-        let last = self.take_part();
-        if last.is_empty() { Next::End } else { Next::Part(last) }
+        let last_part = self.take_part();
+        if last_part.is_empty() { Next::End } else { Next::Part(last_part) }
     }
 
     /// Adds a key with its collected versions to the part, unless it has none.
@@ -224,7 +224,9 @@ impl StoreBuilder {
         let mut store = Store::with_history(max_history_bytes);
         store.revision = head.revision;
         store.compacted = head.compacted;
-        store.gaps = head.gaps;
+        for (last_before, first_after) in head.gaps {
+            store.gaps.push(Gap { last_before, first_after });
+        }
         for (id, ttl_seconds) in head.leases {
             store.leases.insert(id, LeaseState { ttl_seconds, ..LeaseState::default() });
         }

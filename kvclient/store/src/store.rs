@@ -4,7 +4,7 @@ use crate::auth::{Auth, RoleHolders, Secret};
 use crate::grants::GrantCache;
 use crate::history::{Change, Changes, DEFAULT_HISTORY_BYTES};
 use crate::index::Index;
-use crate::{Bytes, LeaseId, Revision};
+use crate::{Bytes, Command, LeaseId, Revision};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Weak;
@@ -21,10 +21,8 @@ pub struct Store {
     pub(crate) revision: Revision,
     /// The oldest revision that can be read.
     pub(crate) compacted: Revision,
-    /// The gaps in the history, one per restore from a backup. Each is stored as the last revision
-    /// before the gap and the first one after it. Earlier clusters may have used the revisions in
-    /// between, which this store does not have.
-    pub(crate) gaps: Vec<(Revision, Revision)>,
+    /// The gaps in the history, one per restore from a backup, oldest first.
+    pub(crate) gaps: Vec<Gap>,
     pub(crate) keys: Index,
     pub(crate) changes: Changes,
     pub(crate) leases: BTreeMap<LeaseId, LeaseState>,
@@ -40,6 +38,27 @@ pub struct Store {
     /// the `Arc`, so its entry lapses when it is dropped.
     pub(crate) readers: Vec<Weak<Revision>>,
     pub(crate) max_history_bytes: u64,
+}
+
+/// The revisions that were skipped when the store was restored from a backup. Earlier clusters may
+/// have used them, and this store does not have them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Gap {
+    /// The last revision before the gap.
+    pub(crate) last_before: Revision,
+    /// The first revision after the gap.
+    pub(crate) first_after: Revision,
+}
+
+impl Gap {
+    pub(crate) fn contains(&self, revision: Revision) -> bool {
+        self.last_before < revision && revision < self.first_after
+    }
+
+    /// Returns the number of skipped revisions.
+    pub(crate) fn skipped_count(&self) -> i64 {
+        self.first_after - self.last_before - 1
+    }
 }
 
 /// A lease and the keys attached to it.
@@ -136,7 +155,7 @@ impl Store {
         records.versions().last().value
     }
 
-    /// Returns a value that [`Command::SetMetadata`](crate::Command::SetMetadata) has set.
+    /// Returns a value that [`Command::SetMetadata`] has set.
     pub fn metadata(&self, name: &str) -> Option<&Bytes> {
         self.metadata.get(name)
     }
@@ -158,16 +177,15 @@ impl Store {
         }
     }
 
-    /// Returns how many [command kinds](crate::Command::KINDS) every server is known to support,
+    /// Returns how many [command kinds](Command::KINDS) every server is known to support,
     /// because the cluster has executed such a command.
     pub fn proven_kinds(&self) -> u32 {
-        // The numbers are those that `Command::needs` gives for `Auth` and `SetMetadata`.
         if self.auth.is_used() {
-            8
+            Command::KINDS_WITH_AUTH
         } else if !self.metadata.is_empty() {
-            7
+            Command::KINDS_WITH_METADATA
         } else {
-            crate::Command::KINDS_IN_FIRST_VERSION
+            Command::KINDS_IN_FIRST_VERSION
         }
     }
 

@@ -15,8 +15,12 @@ impl Operation {
     /// # Errors
     /// Returns an error if the operation is invalid.
     pub fn check(&self) -> Result<(), CommandError> {
-        check(self, MAX_OPERATIONS)?;
-        if self.has_one_step() { Ok(()) } else { changes(std::slice::from_ref(self)).map(drop) }
+        check_keys_and_size(self, MAX_OPERATIONS)?;
+        if !self.has_one_step() {
+            // Collecting the changes fails if a key is changed twice.
+            collect_changes(std::slice::from_ref(self))?;
+        }
+        Ok(())
     }
 
     /// Whether at most one operation is executed, which cannot change a key twice.
@@ -27,19 +31,20 @@ impl Operation {
             .all(|branch| branch.len() <= 1 && branch.iter().all(Operation::has_one_step))
     }
 
-    /// Like [`check`](Self::check), but with the two gaps in etcd's search for keys that are
+    /// Like [`check`](Self::check), but with the two flaws in etcd's search for keys that are
     /// changed twice: it ignores deletions without an upper bound, and those in a nested
     /// transaction that follows the one with the put.
     ///
     /// # Errors
     /// Returns an error if etcd refuses the operation.
     pub fn check_like_etcd(&self) -> Result<(), CommandError> {
-        check(self, MAX_OPERATIONS)?;
-        changes_seen_by_etcd(std::slice::from_ref(self)).map(drop)
+        check_keys_and_size(self, MAX_OPERATIONS)?;
+        collect_changes_like_etcd(std::slice::from_ref(self))?;
+        Ok(())
     }
 }
 
-fn check(operation: &Operation, max_operations: usize) -> Result<(), CommandError> {
+fn check_keys_and_size(operation: &Operation, max_operations: usize) -> Result<(), CommandError> {
     match operation {
         Operation::Read(read) => check_key(read.keys.first()),
         Operation::Put(put) => check_key(&put.key),
@@ -49,7 +54,7 @@ fn check(operation: &Operation, max_operations: usize) -> Result<(), CommandErro
             let remaining =
                 max_operations.checked_sub(count).ok_or(CommandError::TooManyOperations)?;
             compare.iter().try_for_each(|item| check_key(item.keys.first()))?;
-            success.iter().chain(failure).try_for_each(|item| check(item, remaining))
+            success.iter().chain(failure).try_for_each(|item| check_keys_and_size(item, remaining))
         }
     }
 }
@@ -104,8 +109,9 @@ impl<'a> Changes<'a> {
     }
 }
 
-/// Returns the changes made by these operations, executed in order.
-fn changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
+/// Returns the changes made by these operations, executed in order. Fails if they change a key
+/// twice.
+fn collect_changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     let mut total = Changes::default();
     for operation in operations {
         total.append(match operation {
@@ -118,8 +124,8 @@ fn changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
             }
             Operation::Txn(txn) => {
                 // Only one of the branches is executed, so both may change the same keys.
-                let mut branches = changes(&txn.success)?;
-                branches.merge(changes(&txn.failure)?);
+                let mut branches = collect_changes(&txn.success)?;
+                branches.merge(collect_changes(&txn.failure)?);
                 branches
             }
         })?;
@@ -127,9 +133,9 @@ fn changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     Ok(total)
 }
 
-/// Like [`changes`], but in etcd's order: a branch's own deletions, then its nested transactions,
-/// then its own puts.
-fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
+/// Like [`collect_changes`], but in etcd's order: a branch's own deletions, then its nested
+/// transactions, then its own puts.
+fn collect_changes_like_etcd(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     let mut sorted: Vec<&Operation> = operations.iter().collect();
     sorted.sort_by_key(|operation| match operation {
         Operation::Read(_) | Operation::Delete(_) => 0,
@@ -146,7 +152,7 @@ fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, Command
             Operation::Put(put) => next.written_keys = [&put.key].into(),
             Operation::Txn(txn) => {
                 for branch in [&txn.success, &txn.failure] {
-                    next.merge(changes_seen_by_etcd(branch)?);
+                    next.merge(collect_changes_like_etcd(branch)?);
                 }
             }
         }

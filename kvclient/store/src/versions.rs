@@ -96,7 +96,10 @@ pub(crate) struct Versions<'a> {
 
 impl<'a> Versions<'a> {
     fn len(self) -> usize {
-        self.records.len() + usize::from(self.deletion.is_some())
+        match self.deletion {
+            Some(_) => self.records.len() + 1,
+            None => self.records.len(),
+        }
     }
 
     #[inline]
@@ -119,8 +122,8 @@ impl<'a> Versions<'a> {
             return self.len();
         }
         match self.records {
-            Records::None => 0,
-            Records::One(record) => usize::from(record.decode().modified <= revision),
+            Records::One(record) if record.decode().modified <= revision => 1,
+            Records::None | Records::One(_) => 0,
             Records::Many(records) => {
                 records.partition_point(|record| record.decode().modified <= revision)
             }
@@ -182,11 +185,11 @@ impl<'a> Versions<'a> {
     /// Whether the oldest version is from `until` or earlier, and not visible at or after `floor`.
     /// Unlike `count_obsolete`, this does not search a long history.
     pub(crate) fn is_oldest_obsolete(self, floor: Revision, until: Revision) -> bool {
-        let first = self.get(0);
-        if first.modified >= floor || first.modified > until {
+        let oldest = self.get(0);
+        if oldest.modified >= floor || oldest.modified > until {
             return false;
         }
         // A deletion before `floor` is never visible. A value is visible until it is replaced.
-        first.value.is_none() || (self.len() > 1 && self.get(1).modified <= floor)
+        oldest.value.is_none() || (self.len() > 1 && self.get(1).modified <= floor)
     }
 }

@@ -32,10 +32,10 @@ impl End {
 
 type Tree<T> = Option<Box<Node<T>>>;
 
-/// Nodes are sorted by `first`, and none has a higher priority than its parent.
+/// Nodes are sorted by `start`, and none has a higher priority than its parent.
 #[derive(Debug)]
 struct Node<T> {
-    first: Bytes,
+    start: Bytes,
     end: End,
     /// The highest end in this subtree.
     max_end: End,
@@ -57,7 +57,7 @@ impl<T> Node<T> {
 /// Splits a tree into the nodes that start at or before `key`, and the others.
 fn split<T>(tree: Tree<T>, key: &Bytes) -> (Tree<T>, Tree<T>) {
     let Some(mut node) = tree else { return (None, None) };
-    if node.first <= *key {
+    if node.start <= *key {
         let (before, after) = split(node.right.take(), key);
         node.right = before;
         (node.updated(), after)
@@ -83,32 +83,35 @@ fn join<T>(left: Tree<T>, right: Tree<T>) -> Tree<T> {
     }
 }
 
-/// Removes the waiters for which `is_selected` returns true, and passes them to `removed`. With a
-/// key, considers only the waiters whose range contains it. Returns how many it removed.
+/// Removes the waiters for which `is_selected` returns true, and passes them to `on_removed`. With
+/// a key, considers only the waiters whose range contains it. Returns how many it removed.
 fn remove<T>(
     tree: &mut Tree<T>,
     key: Option<&Bytes>,
     is_selected: &impl Fn(&T) -> bool,
-    removed: &mut impl FnMut(T),
+    on_removed: &mut impl FnMut(T),
 ) -> usize {
     // Skip a subtree whose ranges all end before the key.
     let Some(node) = tree else { return 0 };
     if key.is_some_and(|key| !node.max_end.is_after(key)) {
         return 0;
     }
-    let mut count = remove(&mut node.left, key, is_selected, removed);
+    let mut count = remove(&mut node.left, key, is_selected, on_removed);
 
     // Skip this node and its right subtree if they start after the key.
-    if key.is_none_or(|key| node.first <= *key) {
-        count += remove(&mut node.right, key, is_selected, removed);
-        if key.is_none_or(|key| node.end.is_after(key)) && is_selected(&node.waiter) {
+    if key.is_none_or(|key| node.start <= *key) {
+        count += remove(&mut node.right, key, is_selected, on_removed);
+        let contains_key = key.is_none_or(|key| node.end.is_after(key));
+        if contains_key && is_selected(&node.waiter) {
+            // Replace the node with its joined subtrees.
             let node = tree.take().expect("the tree is not empty");
             *tree = join(node.left, node.right);
-            removed(node.waiter);
+            on_removed(node.waiter);
             return count + 1;
         }
     }
 
+    // The node stays, but its subtrees may have lost their highest end.
     if count > 0 {
         *tree = tree.take().and_then(Node::updated);
     }
@@ -146,6 +149,7 @@ impl<T> Waiters<T> {
     /// Adds a waiter for changes to these keys. `is_abandoned` returns whether a waiter has been
     /// abandoned.
     pub fn wait(&mut self, keys: &Keys, waiter: T, is_abandoned: impl Fn(&T) -> bool) {
+        // Remove abandoned waiters whenever the number has doubled, which amortizes the search.
         if self.count >= self.cleanup_at {
             self.count -= remove(&mut self.tree, None, &is_abandoned, &mut drop);
             self.cleanup_at = MIN_CLEANUP_THRESHOLD.max(2 * self.count);
@@ -158,13 +162,13 @@ impl<T> Waiters<T> {
             Keys::Range(_, end) => End::Before(end.clone()),
             Keys::From(_) => End::Unbounded,
         };
-        let first = keys.first().clone();
+        let start = keys.first().clone();
         let max_end = end.clone();
         // A hash of a counter is random enough to balance the tree, and is deterministic.
         let priority = BuildHasherDefault::<DefaultHasher>::new().hash_one(self.added);
 
-        let (before, after) = split(self.tree.take(), &first);
-        let node = Node { first, end, max_end, priority, waiter, left: None, right: None };
+        let (before, after) = split(self.tree.take(), &start);
+        let node = Node { start, end, max_end, priority, waiter, left: None, right: None };
         self.tree = join(join(before, Some(Box::new(node))), after);
     }
 

@@ -40,23 +40,27 @@ pub enum AuthChange {
 /// The users who have each role, so that deleting a role does not visit the others. Snapshots do
 /// not contain it, so it is built when it is first needed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RoleHolders(Option<BTreeMap<String, BTreeSet<String>>>);
+pub(crate) struct RoleHolders {
+    /// `None` until the first role is deleted.
+    users_by_role: Option<BTreeMap<String, BTreeSet<String>>>,
+}
 
 impl RoleHolders {
     fn add(&mut self, role: &str, user: &str) {
-        if let Some(holders) = &mut self.0 {
+        if let Some(holders) = &mut self.users_by_role {
             holders.entry(role.to_owned()).or_default().insert(user.to_owned());
         }
     }
 
     fn remove(&mut self, role: &str, user: &str) {
-        if let Some(holders) = &mut self.0 {
+        if let Some(holders) = &mut self.users_by_role {
             holders.entry(role.to_owned()).or_default().remove(user);
         }
     }
 
+    /// Removes a role and returns the names of its users. The first call builds the map.
     fn take(&mut self, role: &str, users: &BTreeMap<String, User>) -> BTreeSet<String> {
-        let holders = self.0.get_or_insert_with(|| {
+        let holders = self.users_by_role.get_or_insert_with(|| {
             let mut holders = BTreeMap::<String, BTreeSet<String>>::new();
             for (name, user) in users {
                 for role in &user.roles {
@@ -114,7 +118,8 @@ impl Auth {
             }
             AuthChange::DeleteUser { user } => {
                 require(!self.enabled || user != ROOT, AuthError::RootRequired)?;
-                for role in self.users.remove(user).ok_or(AuthError::UserNotFound)?.roles {
+                let deleted = self.users.remove(user).ok_or(AuthError::UserNotFound)?;
+                for role in deleted.roles {
                     holders.remove(&role, user);
                 }
             }
@@ -129,14 +134,18 @@ impl Auth {
                 let exists = role == ROOT || self.roles.contains_key(role);
                 let roles = &mut self.user(user)?.roles;
                 require(exists, AuthError::RoleNotFound)?;
-                if !roles.insert(role.clone()) {
+                let is_new = roles.insert(role.clone());
+                if !is_new {
                     return Ok(());
                 }
                 holders.add(role, user);
             }
             AuthChange::RevokeRole { user, role } => {
-                require(!self.enabled || user != ROOT || role != ROOT, AuthError::RootRequired)?;
-                require(self.user(user)?.roles.remove(role), AuthError::RoleNotGranted)?;
+                if self.enabled && user == ROOT && role == ROOT {
+                    return Err(AuthError::RootRequired);
+                }
+                let had_role = self.user(user)?.roles.remove(role);
+                require(had_role, AuthError::RoleNotGranted)?;
                 holders.remove(role, user);
             }
 
