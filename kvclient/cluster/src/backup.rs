@@ -126,12 +126,12 @@ mod tests {
     fn truncated_and_modified_backups_are_rejected() {
         for parts in [&[&b"one"[..], b"", b"two"][..], &[]] {
             let intact_backup = backup(parts);
-            let mut binary_entries = Vec::new();
+            let mut data = Vec::new();
             open(Cursor::new(&intact_backup))
                 .expect("the backup is complete")
-                .read_to_end(&mut binary_entries)
+                .read_to_end(&mut data)
                 .expect("reading from memory cannot fail");
-            assert_eq!(binary_entries, parts.concat());
+            assert_eq!(data, parts.concat());
             for length in 0..intact_backup.len() {
                 assert!(
                     open(Cursor::new(&intact_backup[..length])).is_err(),

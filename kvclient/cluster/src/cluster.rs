@@ -32,6 +32,9 @@ const NEXT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for [`Cluster::is_full`].
 const FULL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The sender's name on a connection that does not belong to a client with an assigned ID.
+pub(crate) const ANONYMOUS_CLIENT: Node = Node::Client(0);
+
 /// Options for connecting to a cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -76,8 +79,9 @@ impl ClusterError {
 
     /// Whether a write was refused because the store is full.
     pub fn is_store_full(&self) -> bool {
-        matches!(self, ClusterError::NoAnswer(reasons)
-            if reasons.iter().any(|(_, reason)| *reason == NodeError::NoSpace.to_string()))
+        let ClusterError::NoAnswer(reasons) = self else { return false };
+        let store_full = NodeError::NoSpace.to_string();
+        reasons.iter().any(|(_, reason)| *reason == store_full)
     }
 }
 
@@ -109,9 +113,9 @@ impl Cluster {
     pub fn new(addresses: Vec<String>, options: Options) -> Cluster {
         let nodes = addresses.into_iter().map(|address| {
             let end = End::over_tcp(
-                Node::Client(0),
+                ANONYMOUS_CLIENT,
                 Rc::new(|| None),
-                connection(&address, Node::Client(0), Purpose::Node, &options),
+                connection(&address, ANONYMOUS_CLIENT, Purpose::Node, &options),
             );
             (address, NodeRpcClient::from(end))
         });
@@ -362,7 +366,8 @@ impl Cluster {
     pub async fn client(&self, timeouts: Patience) -> Result<KvClient, ClusterError> {
         let (status, members) = self.discover().await?;
         let lease = self.ask(async |node| node.lease(context()).await).await?;
-        // The client tries the servers in order, so put the one that just responded first.
+        // The client tries the servers in order, so put the one that just responded first, and
+        // unresponsive ones last.
         let mut members: Vec<_> = members.iter().collect();
         members.sort_by_key(|(server, address)| {
             (**server != status.server, self.rotation.is_unresponsive(address))

@@ -150,8 +150,8 @@ impl Handshake {
         let extension = self.extension.clone();
         Box::pin(async move {
             let (stream, reply) = call(socket, &hello, &extension, tls.as_ref()).await?;
-            check(&reply.answer.map_err(permission_denied_error)?)
-                .map_err(permission_denied_error)?;
+            let welcome = reply.answer.map_err(permission_denied_error)?;
+            check(&welcome).map_err(permission_denied_error)?;
             Ok(stream)
         })
     }
@@ -162,7 +162,10 @@ impl Connector for Handshake {
         self: Rc<Self>,
         address: String,
     ) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
-        Box::pin(async move { self.perform(system::connect(&address).await?.0).await })
+        Box::pin(async move {
+            let (socket, _) = system::connect(&address).await?;
+            self.perform(socket).await
+        })
     }
 
     fn pass(&self, socket: TcpStream) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
@@ -205,9 +208,10 @@ pub async fn call_with_certificate(
 ) -> io::Result<(Box<dyn Stream>, Reply, Option<PeerCertificate>)> {
     let (mut stream, certificate): (Box<dyn Stream>, _) = match tls {
         Some(tls) => {
-            let stream =
-                tls.connect(socket, &hello.to.map_or(ANY_SERVER.to_owned(), server_name)).await?;
-            let certificate = PeerCertificate::of(stream.get_ref().1);
+            let expected_name = hello.to.map_or(ANY_SERVER.to_owned(), server_name);
+            let stream = tls.connect(socket, &expected_name).await?;
+            let (_, connection) = stream.get_ref();
+            let certificate = PeerCertificate::of(connection);
             (Box::new(stream), certificate)
         }
         None => (Box::new(socket), None),
@@ -268,9 +272,9 @@ async fn read_reply(stream: &mut (impl Stream + ?Sized)) -> io::Result<Reply> {
         return Err(protocol_error());
     }
 
-    let mut answer = vec![0; usize::from(length)];
-    stream.read_exact(&mut answer).await?;
-    let (answer, extension) = split(&answer).map_err(|_| protocol_error())?;
+    let mut payload = vec![0; usize::from(length)];
+    stream.read_exact(&mut payload).await?;
+    let (answer, extension) = split_extension(&payload).map_err(|_| protocol_error())?;
     Ok(Reply { answer, extension })
 }
 
@@ -282,7 +286,7 @@ fn protocol_error() -> io::Error {
 }
 
 /// Splits a message from its trailing extension.
-fn split<T: DeserializeOwned>(bytes: &[u8]) -> postcard::Result<(T, Vec<u8>)> {
+fn split_extension<T: DeserializeOwned>(bytes: &[u8]) -> postcard::Result<(T, Vec<u8>)> {
     postcard::take_from_bytes(bytes).map(|(message, rest)| (message, rest.to_vec()))
 }
 
@@ -333,7 +337,7 @@ pub async fn read_extended_hello(
         refuse(stream, &reason).await?;
         return Err(invalid_data_error(&reason));
     }
-    split(&payload)
+    split_extension(&payload)
         .map_err(|error| invalid_data_error(&format!("cannot parse the handshake: {error}")))
 }
 
@@ -358,10 +362,10 @@ pub async fn refuse(stream: &mut (impl Stream + ?Sized), reason: &str) -> io::Re
 /// # Errors
 /// Returns an error if the connection breaks.
 pub async fn reply(stream: &mut (impl Stream + ?Sized), reply: Reply) -> io::Result<()> {
-    let answer = [encode(&reply.answer), reply.extension].concat();
+    let payload = [encode(&reply.answer), reply.extension].concat();
     let length =
-        u16::try_from(answer.len()).map_err(|_| invalid_data_error("the response is too long"))?;
-    stream.write_all(&[&length.to_be_bytes()[..], &answer].concat()).await?;
+        u16::try_from(payload.len()).map_err(|_| invalid_data_error("the response is too long"))?;
+    stream.write_all(&[&length.to_be_bytes()[..], &payload].concat()).await?;
     stream.flush().await
 }
 

@@ -9,12 +9,12 @@
 //! [rotation](crate::tls::rotation) after a machine has left. Clusters that keep the key elsewhere,
 //! or use a company's authority, issue their certificates by hand.
 
+use crate::cluster::ANONYMOUS_CLIENT;
 use crate::handshake::{Hello, Purpose, exchange};
 use crate::tls::{Anchor, explain_tls_error};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kv_store::auth::Secret;
-use labrpc::schema::Node;
 use labrpc::{decode, encode, system};
 use raftlab_types::Server;
 use serde::{Deserialize, Serialize};
@@ -81,7 +81,7 @@ impl JoinToken {
         let mut stream = self.authority.connect(socket).await?;
         let hello = Hello {
             cluster: None,
-            from: Node::Client(0),
+            from: ANONYMOUS_CLIENT,
             to: None,
             purpose: Purpose::Enroll,
             card: None,
@@ -92,11 +92,8 @@ impl JoinToken {
             exchange(&mut stream, &hello, &encode(&request)).await.map_err(explain_tls_error)?;
         if let Err(reason) = reply.answer {
             // The extension says whether the refusal is final.
-            let kind = if decode(&reply.extension) == Ok(true) {
-                ErrorKind::PermissionDenied
-            } else {
-                ErrorKind::Other
-            };
+            let is_final = decode::<bool>(&reply.extension).unwrap_or(false);
+            let kind = if is_final { ErrorKind::PermissionDenied } else { ErrorKind::Other };
             return Err(io::Error::new(kind, reason));
         }
         Ok((decode(&reply.extension).map_err(io::Error::other)?, local_address.ip()))

@@ -117,7 +117,11 @@ impl Transaction {
             steps.into_iter().map(Step::into_operation).collect::<Result<_, _>>()
         };
         Ok(Txn {
-            compare: self.compare.into_iter().map(Condition::compare).collect::<Result<_, _>>()?,
+            compare: self
+                .compare
+                .into_iter()
+                .map(Condition::into_compare)
+                .collect::<Result<_, _>>()?,
             success: steps(self.success)?,
             failure: steps(self.failure)?,
         })
@@ -153,16 +157,22 @@ enum Comparison {
 
 impl Condition {
     /// Converts the condition, which must have either one operand or `exists`.
-    fn compare(self) -> Result<Compare, TransactionError> {
+    fn into_compare(self) -> Result<Compare, TransactionError> {
         let keys = keys(self.key, self.key_base64, self.prefix)?;
 
         let mut operands = Vec::new();
         if self.value.is_some() || self.value_base64.is_some() {
             operands.push(Operand::Value(bytes("value", self.value, self.value_base64)?));
         }
-        operands.extend(self.version.map(Operand::Version));
-        operands.extend(self.created.map(Operand::Created));
-        operands.extend(self.revision.map(Operand::Modified));
+        if let Some(version) = self.version {
+            operands.push(Operand::Version(version));
+        }
+        if let Some(created) = self.created {
+            operands.push(Operand::Created(created));
+        }
+        if let Some(modified) = self.revision {
+            operands.push(Operand::Modified(modified));
+        }
         if let Some(lease) = self.lease {
             operands.push(Operand::Lease(parse_lease_id(&lease)?));
         }
@@ -244,19 +254,16 @@ impl Step {
                 let keys = keys(key, key_base64, prefix)?;
                 Operation::Read(Read { revision, limit, ..Read::of(keys) })
             }
-            Step::Put(Write {
-                key,
-                key_base64,
-                value,
-                value_base64,
-                lease: lease_id,
-                previous,
-            }) => Operation::Put(Put {
-                key: bytes("key", key, key_base64)?,
-                value: Some(bytes("value", value, value_base64)?),
-                lease: Some(lease_id.map_or(Ok(0), |text| parse_lease_id(&text))?),
-                previous,
-            }),
+            Step::Put(Write { key, key_base64, value, value_base64, lease, previous }) => {
+                let key = bytes("key", key, key_base64)?;
+                let value = bytes("value", value, value_base64)?;
+                // Lease 0 means no lease, whereas `None` would keep the key's current one.
+                let lease = match lease {
+                    Some(text) => parse_lease_id(&text)?,
+                    None => 0,
+                };
+                Operation::Put(Put { key, value: Some(value), lease: Some(lease), previous })
+            }
             Step::Delete(Remove { key, key_base64, prefix, previous }) => {
                 Operation::Delete(Delete { keys: keys(key, key_base64, prefix)?, previous })
             }
@@ -287,8 +294,8 @@ fn keys(
 pub fn bytes(name: &str, text: Option<String>, base64: Option<String>) -> Result<Bytes, String> {
     match (text, base64) {
         (Some(text), None) => Ok(text.as_bytes().into()),
-        (None, Some(code)) => STANDARD
-            .decode(code)
+        (None, Some(encoded)) => STANDARD
+            .decode(encoded)
             .map(Bytes::from)
             .map_err(|error| format!("invalid base64 in `{name}Base64`: {error}")),
         _ => Err(format!("expected either `{name}` or `{name}Base64`")),
@@ -312,13 +319,29 @@ pub struct KeyValue {
 
 /// Converts a key, a value or both for JSON output.
 pub fn key_value(key: Option<&[u8]>, value: Option<&[u8]>) -> KeyValue {
-    let to_text = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
-    let to_base64 = |bytes: &[u8]| to_text(bytes).is_none().then(|| STANDARD.encode(bytes));
+    let key = key.map(TextOrBase64::new).unwrap_or_default();
+    let value = value.map(TextOrBase64::new).unwrap_or_default();
     KeyValue {
-        key: key.and_then(to_text),
-        key_base64: key.and_then(to_base64),
-        value: value.and_then(to_text),
-        value_base64: value.and_then(to_base64),
+        key: key.text,
+        key_base64: key.base64,
+        value: value.text,
+        value_base64: value.base64,
+    }
+}
+
+/// The two JSON fields for a key or a value. At most one is set.
+#[derive(Default)]
+struct TextOrBase64 {
+    text: Option<String>,
+    base64: Option<String>,
+}
+
+impl TextOrBase64 {
+    fn new(bytes: &[u8]) -> TextOrBase64 {
+        match std::str::from_utf8(bytes) {
+            Ok(text) => TextOrBase64 { text: Some(text.to_owned()), base64: None },
+            Err(_) => TextOrBase64 { text: None, base64: Some(STANDARD.encode(bytes)) },
+        }
     }
 }
 
@@ -375,26 +398,25 @@ pub fn pair(pair: &Pair) -> JsonPair {
         revision: pair.modified,
         created: Some(pair.created),
         version: Some(pair.version),
-        lease: (pair.lease != 0).then(|| format_lease_id(pair.lease)),
+        lease: if pair.lease == 0 { None } else { Some(format_lease_id(pair.lease)) },
     }
 }
 
 /// Converts an event for JSON output.
 pub fn event(event: &Event) -> JsonEvent {
     match event {
-        Event::Put(new, old) => {
-            JsonEvent { event: "put", pair: pair(new), previous: old.as_ref().map(pair) }
+        Event::Put(new, previous) => {
+            JsonEvent { event: "put", pair: pair(new), previous: previous.as_ref().map(pair) }
         }
-        Event::Delete(key, revision, old) => {
-            let deleted = key_value(Some(key), None);
+        Event::Delete(key, revision, previous) => {
             let deleted = JsonPair {
-                pair: deleted,
+                pair: key_value(Some(key), None),
                 revision: *revision,
                 created: None,
                 version: None,
                 lease: None,
             };
-            JsonEvent { event: "delete", pair: deleted, previous: old.as_ref().map(pair) }
+            JsonEvent { event: "delete", pair: deleted, previous: previous.as_ref().map(pair) }
         }
     }
 }
@@ -418,10 +440,10 @@ pub fn answer(answer: &Answer) -> JsonAnswer {
             json.more = Some(result.more);
             json.count = Some(result.count);
         }
-        Done::Put(old) => json.previous = old.iter().map(pair).collect(),
-        Done::Delete(count, old) => {
+        Done::Put(previous) => json.previous = previous.iter().map(pair).collect(),
+        Done::Delete(count, previous) => {
             json.deleted = Some(*count);
-            json.previous = pairs(old);
+            json.previous = pairs(previous);
         }
         Done::Txn(succeeded, answers) => {
             json.succeeded = Some(*succeeded);

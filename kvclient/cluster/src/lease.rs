@@ -7,6 +7,8 @@ use portable_tokio::time::{Instant, sleep, timeout_at};
 use std::cell::Cell;
 use std::time::Duration;
 
+const RENEWALS_PER_TTL: u32 = 6;
+
 /// A lease that is renewed six times per TTL period. It counts as lost if it cannot be renewed for
 /// half of its TTL, which leaves the other half for ending the work.
 pub struct HeldLease {
@@ -37,7 +39,7 @@ impl HeldLease {
     /// Renews the lease periodically until it is lost, then returns the reason.
     async fn keep_alive(&self, client: &StoreClient, subject: &str) -> Failure {
         loop {
-            sleep(self.ttl / 6).await;
+            sleep(self.ttl / RENEWALS_PER_TTL).await;
             let sent_at = Instant::now();
             let deadline = self.deadline();
             match timeout_at(deadline, client.renew(self.id)).await {
@@ -48,8 +50,9 @@ impl HeldLease {
                 Ok(Err(Failure::No(_))) => {
                     return Failure::No(format!("{subject} was lost: the lease has expired"));
                 }
+                // The cluster is unavailable, but there is time for another attempt.
                 Ok(Err(_)) if Instant::now() < deadline => {}
-                _ => {
+                Ok(Err(_)) | Err(_) => {
                     return Failure::Cluster(format!(
                         "{subject} was lost: the lease could not be renewed in time"
                     ));
@@ -79,13 +82,13 @@ pub async fn with_lease<T>(
         renewal: Notify::new(),
     };
     let result = portable_tokio::select! {
-        // Check this first: a command that was terminated because the lease was lost must not count
-        // as successful.
+        // Poll the lease first: a command that was terminated because the lease was lost must not
+        // count as successful.
         biased;
         failure = lease.keep_alive(client, subject) => return Err(failure),
         result = work(&lease) => result,
     };
-    // Without this, other clients would have to wait until the lease expires.
+    // Revoke the lease, so that other clients need not wait until it expires.
     let _ = client.revoke(id).await;
     result
 }

@@ -181,7 +181,7 @@ pub struct LockRequest<'a> {
 }
 
 /// Waits in the queue, runs `work`, and leaves the queue. `kind` describes what is held, for
-/// example a lock.
+/// example a lock. `value` is stored in this client's key, where others can read it.
 ///
 /// # Errors
 /// Returns an error if the wait times out or is `interrupted`, or if the lock is lost, in which

@@ -42,11 +42,14 @@ pub fn resolve_server_name(name: &str, members: &[Member]) -> Option<Server> {
     // the number in its host name.
     let offset = members.iter().find_map(|member| {
         let host = member.address.split(['.', ':']).next()?;
-        member.server.0.checked_sub(host.strip_prefix(prefix)?.parse().ok()?)
+        let host_number: u8 = host.strip_prefix(prefix)?.parse().ok()?;
+        let Server(id) = member.server;
+        id.checked_sub(host_number)
     });
     match offset {
         Some(offset) if !prefix.is_empty() => {
-            name[prefix.len()..].parse::<u8>().ok()?.checked_add(offset).map(Server)
+            let number: u8 = name[prefix.len()..].parse().ok()?;
+            number.checked_add(offset).map(Server)
         }
         _ => parse_server_id(name),
     }

@@ -24,7 +24,11 @@ pub fn key(name: &str, address: &str) -> String {
 
 /// Returns the keys of one service, or of all services.
 pub fn keys(name: Option<&str>) -> Keys {
-    Keys::with_prefix(name.map_or(KEY_PREFIX.to_owned(), |name| key(name, "")).as_bytes())
+    let prefix = match name {
+        Some(name) => format!("{KEY_PREFIX}{name}/"),
+        None => KEY_PREFIX.to_owned(),
+    };
+    Keys::with_prefix(prefix.as_bytes())
 }
 
 /// Returns the service name and the address that a key represents.

@@ -4,7 +4,9 @@
 //! its response is lost, an ordinary client retries it with the same ID, and it still takes effect
 //! at most once.
 
-use crate::cluster::{Cluster, ClusterError, client_hello, describe_rpc_error, tcp_options};
+use crate::cluster::{
+    ANONYMOUS_CLIENT, Cluster, ClusterError, client_hello, describe_rpc_error, tcp_options,
+};
 use crate::handshake::{self, ClientExtension, Purpose};
 use crate::protocol::{Check, ClientIdLease, NodeClient, NodeRpcClient, NodeStatus};
 use crate::rotation::STATUS_TIMEOUT;
@@ -12,7 +14,6 @@ use crate::tls::Tls;
 use futures::FutureExt;
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
 use kvclient::{KvError, Patience};
-use labrpc::schema::Node;
 use labrpc::tcp::{self, Connection, Connector, Stream};
 use labrpc::{End, LocalBoxFuture, context, decode, encode, system};
 use portable_tokio::time::Instant;
@@ -97,12 +98,11 @@ impl Cluster {
             return Ok(Err(error.into()));
         }
 
-        // Send the write to the first responsive server.
+        // Send the write to the first responsive server, or to the first of all if there is none.
         let start = Instant::now();
-        let addresses = self.nodes().iter().map(|(address, _)| address);
-        let address = addresses
-            .min_by_key(|address| self.rotation.is_unresponsive(address))
-            .ok_or(ClusterError::NoAddress)?;
+        let nodes = self.nodes();
+        let responsive = nodes.iter().find(|(address, _)| !self.rotation.is_unresponsive(address));
+        let (address, _) = responsive.or(nodes.first()).ok_or(ClusterError::NoAddress)?;
         let (node, handshake) = self.connect_reserving(address, timeouts);
         let response = node.operate_reserved(context(), request.call).await;
         if !matches!(response, Ok(Response::Done(_))) {
@@ -111,7 +111,10 @@ impl Cluster {
 
         // Without a reservation, the handshake has failed and the write was never sent.
         let Some(reservation) = handshake.reservation.take() else {
-            let reason = response.err().iter().map(describe_rpc_error).collect();
+            let reason = match &response {
+                Err(error) => describe_rpc_error(error),
+                Ok(_) => String::new(),
+            };
             return Err(ClusterError::NoAnswer(vec![(address.clone(), reason)]));
         };
 
@@ -162,7 +165,7 @@ impl Cluster {
         let extension =
             ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
         let handshake = Rc::new(ReservingHandshake {
-            hello: client_hello(Node::Client(0), Purpose::Node, options),
+            hello: client_hello(ANONYMOUS_CLIENT, Purpose::Node, options),
             extension: encode(&extension),
             tls: options.tls.clone(),
             reservation: Cell::default(),
@@ -175,7 +178,7 @@ impl Cluster {
             ..tcp_options(options)
         };
         let connection = Connection::through(address, limits, handshake.clone());
-        let end = End::over_tcp(Node::Client(0), Rc::new(|| None), connection);
+        let end = End::over_tcp(ANONYMOUS_CLIENT, Rc::new(|| None), connection);
         (NodeRpcClient::from(end), handshake)
     }
 

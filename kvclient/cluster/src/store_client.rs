@@ -95,10 +95,8 @@ impl StoreClient {
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, Failure> {
-        Ok(self
-            .request_with_retries(request, usize::MAX)
-            .await?
-            .expect("retry rounds are unlimited"))
+        let result = self.request_with_retries(request, None).await?;
+        Ok(result.expect("closed connections are retried without a limit"))
     }
 
     /// Like [`ask`](Self::ask), for calls that older servers do not support. Those servers close
@@ -109,15 +107,15 @@ impl StoreClient {
     ) -> Result<Option<T>, Failure> {
         // A restarting server also closes the connection, but it would not do so in two separate
         // rounds.
-        self.request_with_retries(request, 2).await
+        self.request_with_retries(request, Some(2)).await
     }
 
-    /// Retries the request until a server executes it, or until `max_closed_rounds` rounds have
-    /// failed because servers closed the connection.
+    /// Retries the request until a server executes it. Returns `None` once `max_closed_rounds`
+    /// rounds have failed because servers closed the connection.
     async fn request_with_retries<T>(
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
-        max_closed_rounds: usize,
+        max_closed_rounds: Option<usize>,
     ) -> Result<Option<T>, Failure> {
         let deadline = Instant::now() + self.timeout;
         // The timeout may expire in the middle of a round, so keep the errors from earlier rounds.
@@ -146,7 +144,9 @@ impl StoreClient {
                         error.to_string()
                     }
                     Err(error) => {
-                        disconnected |= matches!(error, RpcError::Shutdown | RpcError::Channel(_));
+                        if matches!(error, RpcError::Shutdown | RpcError::Channel(_)) {
+                            disconnected = true;
+                        }
                         describe_rpc_error(&error)
                     }
                 };
@@ -158,7 +158,7 @@ impl StoreClient {
             if disconnected && !refused {
                 closed_rounds += 1;
             }
-            if closed_rounds == max_closed_rounds {
+            if max_closed_rounds == Some(closed_rounds) {
                 return Ok(None);
             }
 

@@ -21,9 +21,14 @@ impl ClusterHealth {
     /// voters.
     pub fn tolerance(&self, voters: usize) -> Option<usize> {
         let majority = voters / 2 + 1;
-        (0..voters)
-            .take_while(|failures| self.survives_failures(&self.up, *failures, Server(0), majority))
-            .last()
+        let mut tolerance = None;
+        for failures in 0..voters {
+            if !self.survives_failures(&self.up, failures, Server(0), majority) {
+                break;
+            }
+            tolerance = Some(failures);
+        }
+        tolerance
     }
 
     /// Returns whether a quorum of mutually accepting servers remains once the given servers are
@@ -33,23 +38,26 @@ impl ClusterHealth {
     }
 
     /// Returns whether a quorum remains after any combination of `failures` further failures.
-    /// Servers fail in ID order, after `last`, so each combination is checked once.
+    /// Only servers with a higher ID than `last_failed` fail, so each combination is checked once.
+    /// IDs start at 1, so `Server(0)` lets all of them fail.
     fn survives_failures(
         &self,
         running: &BTreeSet<Server>,
         failures: usize,
-        last: Server,
+        last_failed: Server,
         majority: usize,
     ) -> bool {
-        let Some(remaining) = failures.checked_sub(1) else {
+        if failures == 0 {
             return self.has_quorum(running.clone(), majority);
-        };
-        running.len() >= majority
-            && running.iter().filter(|failing| **failing > last).all(|failing| {
-                let survivors =
-                    running.iter().filter(|server| *server != failing).copied().collect();
-                self.survives_failures(&survivors, remaining, *failing, majority)
-            })
+        }
+        if running.len() < majority {
+            return false;
+        }
+        running.iter().filter(|failing| **failing > last_failed).all(|failing| {
+            let mut survivors = running.clone();
+            survivors.remove(failing);
+            self.survives_failures(&survivors, failures - 1, *failing, majority)
+        })
     }
 
     /// Returns whether these servers include a majority whose members all accept each other. If two
@@ -70,7 +78,8 @@ impl ClusterHealth {
 
         // A quorum cannot contain both, so try without each of them.
         [first, second].into_iter().any(|excluded| {
-            let rest = running.iter().filter(|server| *server != excluded).copied().collect();
+            let mut rest = running.clone();
+            rest.remove(excluded);
             self.has_quorum(rest, majority)
         })
     }

@@ -5,7 +5,7 @@
 //! [`REQUEST`] to its hello. The server then reserves an ID that no other client has had, and
 //! appends the header of its cluster's traces. Earlier versions ignore both additions.
 
-use crate::cluster::{Cluster, client_hello};
+use crate::cluster::{ANONYMOUS_CLIENT, Cluster, client_hello};
 use crate::handshake::{self, ClientExtension, Purpose};
 use crate::rotation::STATUS_TIMEOUT;
 use crate::single_write::{MAGIC, Reservation};
@@ -16,6 +16,7 @@ use labrpc::schema::{Durability, Header, Node, Record, RunId, SCHEMA};
 use labrpc::{JsonLines, Sink, decode, encode, private, system};
 use portable_tokio::time::{Instant, sleep, timeout};
 use raftlab_types::{KvCall, KvOutcome, Server};
+use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -28,8 +29,17 @@ pub const REQUEST: &[u8] = b"\xfftraced";
 /// Delay between retry rounds.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The cluster's name and ID, its initial members, and all known servers.
-type Description = (String, u64, Vec<Server>, Vec<Server>);
+/// The cluster's part of a trace header, as a server sends it. The order of the fields must not
+/// change.
+#[derive(Serialize, Deserialize)]
+struct ClusterDescription {
+    name: String,
+    id: u64,
+    /// The initial members.
+    voters: Vec<Server>,
+    /// All known servers.
+    servers: Vec<Server>,
+}
 
 /// Returns the header of a cluster's traces. `id` is 0 if the cluster's ID is not known.
 pub fn header(cluster: &str, id: u64, voters: Vec<Server>, servers: Vec<Server>) -> Header {
@@ -46,7 +56,8 @@ pub fn header(cluster: &str, id: u64, voters: Vec<Server>, servers: Vec<Server>)
 
 /// Encodes the response to [`REQUEST`], which follows the reservation.
 pub fn encode_header(header: Header) -> Vec<u8> {
-    encode::<Description>(&(header.run.name, header.run.seed, header.voters, header.servers))
+    let Header { run, voters, servers, .. } = header;
+    encode(&ClusterDescription { name: run.name, id: run.seed, voters, servers })
 }
 
 /// Returns the time since 1970 for a trace. `tracecheck` recognizes a real run by times after 2001,
@@ -91,6 +102,7 @@ impl Cluster {
     ) -> Result<Result<KvOutcome, KvError>, Failure> {
         let (Reservation { lease, status }, header) = self.reserve_traced(timeouts).await?;
         let members = self.locate(&status, STATUS_TIMEOUT).await;
+        // Try the server that made the reservation first.
         let mut members: Vec<_> = members.iter().collect();
         members.sort_by_key(|(server, _)| **server != status.server);
 
@@ -146,7 +158,7 @@ impl Cluster {
     /// that.
     async fn request_reservation(&self, address: &str) -> io::Result<(Reservation, Header)> {
         let options = &self.options;
-        let hello = client_hello(Node::Client(0), Purpose::Node, options);
+        let hello = client_hello(ANONYMOUS_CLIENT, Purpose::Node, options);
         let extension =
             ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
         let extension = [&encode(&extension), REQUEST].concat();
@@ -156,10 +168,10 @@ impl Cluster {
 
         let reserved = reply.extension.strip_prefix(MAGIC);
         let reserved = reserved.ok_or_else(|| io::Error::other("the server is not ready"))?;
-        let (reservation, (cluster, id, voters, servers)): (Reservation, Description) =
-            decode(reserved).map_err(|_| {
+        let (reservation, ClusterDescription { name, id, voters, servers }) = decode(reserved)
+            .map_err(|_| {
                 io::Error::other("the server runs an earlier version; upgrade it, or omit --trace")
             })?;
-        Ok((reservation, header(&cluster, id, voters, servers)))
+        Ok((reservation, header(&name, id, voters, servers)))
     }
 }

@@ -17,15 +17,15 @@ pub(crate) async fn backup(requester: &Requester, file: &Path) -> Result<(), Fai
         let with_address = |error| Failure::Cluster(format!("{address}: {error}"));
         // Once data has been written to a pipe, the backup cannot be retried on another server, so
         // write nothing until the first part has arrived.
-        let first = match next_part(node, None).await {
-            Ok(first) => first,
+        let first_part = match next_part(node, None).await {
+            Ok(first_part) => first_part,
             Err(error) => {
                 last_error = with_address(error);
                 continue;
             }
         };
         let mut out = Output::create(file)?;
-        match fetch(node, first, &mut out).await {
+        match write_parts(node, first_part, &mut out).await {
             Ok(revision) => {
                 let name = out.name.clone();
                 out.finish()?;
@@ -54,6 +54,8 @@ impl From<io::Error> for BackupError {
     }
 }
 
+/// Starts a backup if `position` is `None`. Otherwise `position` is the number that the server gave
+/// the backup, and the count of parts received. Returns `None` after the last part.
 async fn next_part(
     node: &NodeClient,
     position: Option<(u64, u64)>,
@@ -66,20 +68,21 @@ async fn next_part(
 }
 
 /// Writes the backup that starts with the given part. Returns its revision.
-async fn fetch(
+async fn write_parts(
     node: &NodeClient,
-    first: Option<BackupPart>,
+    first_part: Option<BackupPart>,
     out: &mut Output,
 ) -> Result<i64, BackupError> {
     let mut writer = Writer::begin(out)?;
-    let mut part = first;
-    let mut received = 0;
+    let mut part = first_part;
+    let mut received_count = 0;
     let mut backup_revision = 0;
-    while let Some(BackupPart { number, revision, bytes }) = part {
-        received += 1;
+    while let Some(BackupPart { number: backup_number, revision, bytes }) = part {
+        received_count += 1;
         backup_revision = revision;
         writer.push(&bytes)?;
-        part = next_part(node, Some((number, received))).await.map_err(BackupError::Server)?;
+        let position = (backup_number, received_count);
+        part = next_part(node, Some(position)).await.map_err(BackupError::Server)?;
     }
     writer.finish()?;
     Ok(backup_revision)

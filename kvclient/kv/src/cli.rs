@@ -297,9 +297,12 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         _ => {}
     }
 
-    let folder = tls.or_else(|| env::var_os("KV_TLS").map(PathBuf::from));
-    let folder = folder.or_else(|| servers::local_certificates(servers.as_deref()));
-    let login::Identity { tls, credentials, fallback } = login::identity(folder.as_deref(), user)?;
+    // Find the certificates, the credentials and the servers, and connect.
+    let tls_folder = tls
+        .or_else(|| env::var_os("KV_TLS").map(PathBuf::from))
+        .or_else(|| servers::local_certificates(servers.as_deref()));
+    let login::Identity { tls, credentials, fallback } =
+        login::identity(tls_folder.as_deref(), user)?;
     let mut total_timeout = timeout.unwrap_or(DEFAULT_TIMEOUT);
     if matches!(command, Command::Lock { .. } | Command::Elect { value: Some(_), .. }) {
         // The timeout limits how long to wait for the lock, not for the servers.
@@ -342,8 +345,10 @@ async fn log_in(
     if requester.options.credentials.is_some()
         && let Err(refusal) = requester.check_login().await
     {
-        let credentials = Some(fallback.ok_or(refusal)?);
-        requester = Requester::new(servers, Options { credentials, ..options });
+        if fallback.is_none() {
+            return Err(refusal);
+        }
+        requester = Requester::new(servers, Options { credentials: fallback, ..options });
         requester.check_login().await?;
     }
     Ok(requester)
@@ -356,7 +361,10 @@ async fn run_cluster_command(
 ) -> Result<(), Failure> {
     match command {
         ClusterCommand::Join { server, address, instead_of } => {
-            let replaced = requester.resolve_servers(instead_of.as_slice()).await?.first().copied();
+            let replaced = match instead_of {
+                Some(name) => Some(requester.resolve_server(&name).await?),
+                None => None,
+            };
             let server = requester.resolve_server(&server).await?;
             cluster::join(requester, server, address, replaced).await
         }
@@ -377,7 +385,10 @@ async fn run_cluster_command(
         }
         ClusterCommand::FinalizeUpgrade => cluster::finalize_upgrade(requester).await,
         ClusterCommand::Transfer { server } => {
-            let to = requester.resolve_servers(server.as_slice()).await?.first().copied();
+            let to = match server {
+                Some(name) => Some(requester.resolve_server(&name).await?),
+                None => None,
+            };
             cluster::transfer(requester, to).await
         }
     }

@@ -3,7 +3,7 @@
 use crate::Failure;
 use crate::requester::Requester;
 use crate::rotation;
-use crate::show::{escape_line, json, print, table};
+use crate::show::{escape_line, print, print_json, table};
 use kv_cluster::protocol::{Member, NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
 use labrpc::context;
@@ -144,7 +144,7 @@ async fn change_membership(
 pub(crate) async fn peers(requester: &Requester, as_json: bool) -> Result<(), Failure> {
     let status = leader_status(requester).await?;
     if as_json {
-        return json(&status.members);
+        return print_json(&status.members);
     }
 
     let mut rows =
@@ -182,18 +182,26 @@ pub(crate) async fn may_stop(
 ) -> Result<(), Failure> {
     let max_wait = if wait { requester.timeout } else { Duration::ZERO };
     match request_stop_permit(requester, server, max_wait).await? {
-        None => print(&format!("yes: the other servers still form a quorum without {server}\n")),
-        Some(reason) => Err(Failure::No(format!("no: {reason}"))),
+        StopPermit::Granted => {
+            print(&format!("yes: the other servers still form a quorum without {server}\n"))
+        }
+        StopPermit::Refused(reason) => Err(Failure::No(format!("no: {reason}"))),
     }
 }
 
-/// Asks for permission to stop a server until it is granted or time is up. Returns the last reason
-/// for refusing it.
+/// Whether a server can be stopped without losing the quorum.
+pub(crate) enum StopPermit {
+    Granted,
+    /// Contains the reason.
+    Refused(String),
+}
+
+/// Asks for permission to stop a server until it is granted or time is up.
 pub(crate) async fn request_stop_permit(
     requester: &Requester,
     server: Server,
     max_wait: Duration,
-) -> Result<Option<String>, Failure> {
+) -> Result<StopPermit, Failure> {
     let deadline = Instant::now() + max_wait;
     loop {
         let result =
@@ -207,8 +215,9 @@ pub(crate) async fn request_stop_permit(
             // call.
             _ => reason_not_to_stop(&leader_status(requester).await?, server)?,
         };
-        if reason.is_none() || Instant::now() >= deadline {
-            return Ok(reason);
+        let Some(reason) = reason else { return Ok(StopPermit::Granted) };
+        if Instant::now() >= deadline {
+            return Ok(StopPermit::Refused(reason));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

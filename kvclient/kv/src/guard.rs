@@ -2,7 +2,7 @@
 //! when the lease ends.
 //!
 //! ```text
-//! kv lock ──orders──▶ guard ──▶ the command ──▶ its child processes
+//! kv lock ─messages─▶ guard ──▶ the command ──▶ its child processes
 //! ```
 //!
 //! The guard is a second instance of this program. It adopts orphaned descendants, so it can find
@@ -47,6 +47,8 @@ const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Added to the signal number in the exit code of a killed command, as shells do.
 const SIGNAL_EXIT_CODE: i32 = 128;
+/// Reported if the command's own exit code is not known.
+const UNKNOWN_EXIT_CODE: i32 = 1;
 
 /// Messages from `kv` to the guard, one JSON object per line.
 #[derive(Serialize, Deserialize)]
@@ -125,8 +127,11 @@ impl RunningCommand {
     /// Waits until the command and all its processes have exited. Returns its exit code.
     pub(crate) async fn wait_for_exit(&self) -> i32 {
         let mut exit_code = self.exit_code.clone();
-        // This fails only if the waiting thread has panicked.
-        exit_code.wait_for(Option::is_some).await.ok().and_then(|code| *code).unwrap_or(1)
+        match exit_code.wait_for(Option::is_some).await {
+            Ok(code) => code.unwrap_or(UNKNOWN_EXIT_CODE),
+            // The waiting thread has panicked.
+            Err(_) => UNKNOWN_EXIT_CODE,
+        }
     }
 }
 
@@ -142,7 +147,7 @@ fn wait_for_guard(mut guard: Child, grace: Duration) -> i32 {
     Children::default().terminate(grace);
     match status.and_then(|status| status.signal()) {
         Some(signal) => SIGNAL_EXIT_CODE + signal,
-        None => 1,
+        None => UNKNOWN_EXIT_CODE,
     }
 }
 
@@ -163,17 +168,19 @@ impl Drop for RunningCommand {
     }
 }
 
-/// Runs as a guard if this process was started as one. Returns when all supervised processes have
-/// exited.
+/// Runs as a guard or a launcher if this process was started as one, and otherwise returns `None`.
+/// A guard returns when all supervised processes have exited.
 pub(crate) fn main() -> Option<ExitCode> {
     let mut arguments = std::env::args_os();
     let name = arguments.next().filter(|name| name == GUARD_NAME || name == LAUNCHER_NAME)?;
-    // The guard receives the pipe's file descriptor, and the launcher receives the guard's PID.
-    let number = arguments.next()?.to_str()?.parse().ok()?;
+    let argument = arguments.next()?;
+    let argument = argument.to_str()?;
     let result = if name == GUARD_NAME {
-        guard(number)
+        let pipe: RawFd = argument.parse().ok()?;
+        guard(pipe)
     } else {
-        Err(launch(Pid::from_raw(number), arguments))
+        let guard_pid = Pid::from_raw(argument.parse().ok()?);
+        Err(launch(guard_pid, arguments))
     };
     Some(match result {
         Ok(code) => ExitCode::from(code as u8),
@@ -190,7 +197,9 @@ fn guard(pipe: RawFd) -> anyhow::Result<i32> {
     let messages = listen(reopen(pipe).context("cannot read messages from `kv`")?);
     set_child_subreaper(true).context("cannot adopt the command's processes")?;
 
-    let Ok(GuardMessage::Run { command, grace }) = messages.recv() else { return Ok(1) };
+    let Ok(GuardMessage::Run { command, grace }) = messages.recv() else {
+        return Ok(UNKNOWN_EXIT_CODE);
+    };
     let main_pid = Command::new("/proc/self/exe")
         .arg0(LAUNCHER_NAME)
         .arg(std::process::id().to_string())
@@ -204,7 +213,7 @@ fn guard(pipe: RawFd) -> anyhow::Result<i32> {
     // fails only for a process group leader, which the guard never is.
     let _ = setsid();
     supervise(&mut children, &messages, grace);
-    Ok(children.exit_code.unwrap_or(1))
+    Ok(children.exit_code.unwrap_or(UNKNOWN_EXIT_CODE))
 }
 
 /// Replaces an inherited file descriptor with a file that the command will not inherit.
@@ -265,6 +274,7 @@ fn supervise(
         match messages.recv_timeout(POLL_INTERVAL) {
             Ok(GuardMessage::Renewed(remaining)) => lost_at = Some(Instant::now() + remaining),
             Ok(GuardMessage::End) => grace = Some(SHUTDOWN_GRACE_PERIOD),
+            // `kv` has closed the pipe or exited, so the lease will not be renewed.
             Err(RecvTimeoutError::Disconnected) => {
                 lost_at = Some(Instant::now());
                 sleep(POLL_INTERVAL);

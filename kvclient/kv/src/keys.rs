@@ -5,10 +5,10 @@ use crate::bytes::{as_text_pair, bytes_parser, quoted};
 use crate::input::read_input;
 use crate::reads::{Pages, Selection};
 use crate::requester::Requester;
-use crate::show::{escape_line, json, print, print_bytes, value_bytes};
+use crate::show::{escape_line, print, print_bytes, print_json, print_value};
 use anyhow::ensure;
 use clap::Args;
-use kv_cluster::json::{KeyValue, key_value, pair};
+use kv_cluster::json::{KeyValue, key_value};
 use kv_cluster::protocol::{Consistency, MAX_REQUEST_BYTES, ReadInfo, TEXT_ONLY_MESSAGE};
 use kv_store::{
     Bytes, Command, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Pair, Put, Read,
@@ -75,7 +75,7 @@ pub(crate) async fn get(
         && let Some(value) = requester.traced_get(&key).await?
     {
         match format {
-            OutputFormat::Text => return value_bytes(value.as_bytes()),
+            OutputFormat::Text => return print_value(value.as_bytes()),
             OutputFormat::Raw => return print_bytes(value.as_bytes()),
             // Only an ordinary read reports its log index.
             OutputFormat::Json => {}
@@ -85,9 +85,9 @@ pub(crate) async fn get(
     let (value, read_info) = requester.read(&key, consistency).await?;
     let value = value.ok_or_else(|| Failure::No(format!("key not found: {}", quoted(&key))))?;
     match format {
-        OutputFormat::Text => value_bytes(&value),
+        OutputFormat::Text => print_value(&value),
         OutputFormat::Json => {
-            json(&GetOutput { pair: key_value(Some(&key), Some(&value)), read_info })
+            print_json(&GetOutput { pair: key_value(Some(&key), Some(&value)), read_info })
         }
         OutputFormat::Raw => print_bytes(&value),
     }
@@ -99,11 +99,11 @@ pub(crate) async fn get_at(
     revision: i64,
     format: OutputFormat,
 ) -> Result<(), Failure> {
-    let value = crate::store::get_at(requester, &key, revision).await?;
+    let pair = crate::store::get_at(requester, &key, revision).await?;
     match format {
-        OutputFormat::Text => value_bytes(&value.value),
-        OutputFormat::Json => json(&pair(&value)),
-        OutputFormat::Raw => print_bytes(&value.value),
+        OutputFormat::Text => print_value(&pair.value),
+        OutputFormat::Json => print_json(&kv_cluster::json::pair(&pair)),
+        OutputFormat::Raw => print_bytes(&pair.value),
     }
 }
 
@@ -113,10 +113,11 @@ impl Requester {
         &self,
         key: Bytes,
         value: Bytes,
-        lease: LeaseId,
+        lease: Option<LeaseId>,
     ) -> Result<(), Failure> {
         check_size(&key, &value)?;
-        let put = Put { key, value: Some(value), lease: Some(lease), previous: false };
+        // In a put, lease 0 detaches the key from its lease, whereas `None` would keep the lease.
+        let put = Put { key, value: Some(value), lease: Some(lease.unwrap_or(0)), previous: false };
         self.execute(&Command::Do(Operation::Put(put))).await.map(drop)
     }
 
@@ -143,15 +144,16 @@ impl Requester {
             let Some(value) = change(pair.map(|pair| &pair.value)) else { return Ok(false) };
             check_size(key, &value)?;
 
-            // A missing key has revision 0.
+            // Write only if the key is still as it was read. A missing key has revision 0.
             let to = Operand::Modified(pair.map_or(0, |pair| pair.modified));
             let compare = vec![Compare { keys: Keys::One(key.clone()), is: Relation::Equal, to }];
             let put = Put { key: key.clone(), value: Some(value), lease: Some(0), previous: false };
             let txn = Txn { compare, success: vec![Operation::Put(put)], failure: Vec::new() };
+            let answer = self.execute(&Command::Do(Operation::Txn(txn))).await?;
+
             // If the comparison fails, another client has changed the key in the meantime, so
             // retry.
-            if let Done::Txn(true, _) = self.execute(&Command::Do(Operation::Txn(txn))).await?.done
-            {
+            if let Done::Txn(true, _) = answer.done {
                 return Ok(true);
             }
         }
@@ -190,7 +192,7 @@ pub(crate) async fn put(
         return requester.write(put).await.map(drop);
     }
     requester.require_store().await?;
-    requester.put_bytes(key, value, lease.unwrap_or(0)).await
+    requester.put_bytes(key, value, lease).await
 }
 
 pub(crate) async fn append(requester: &Requester, key: Bytes, value: Value) -> Result<(), Failure> {
@@ -282,7 +284,7 @@ pub(crate) async fn list(
     while let Some(page) = pages.next().await? {
         for Pair { key, value, .. } in &page.pairs {
             if as_json {
-                json(&key_value(Some(key), Some(value)))?;
+                print_json(&key_value(Some(key), Some(value)))?;
                 continue;
             }
             let line = format!("{}\t{}", escape_line(key), escape_line(value));
@@ -314,6 +316,7 @@ fn terminal_width() -> Option<usize> {
 fn read_value(value: Value) -> Result<Bytes, Failure> {
     match (value.value, value.file) {
         (Some(value), _) if *value != *b"-" => Ok(value),
+        // Without a file, the value is `-`, which stands for standard input.
         (_, file) => read_input(&file.unwrap_or("-".into()), MAX_REQUEST_BYTES).map(Bytes::from),
     }
 }

@@ -3,7 +3,7 @@
 use crate::Failure;
 use crate::leased_command;
 use crate::requester::Requester;
-use crate::show::print;
+use crate::show::{print, print_value};
 use kv_cluster::lock::{LockRequest, with_lock};
 use kv_cluster::protocol::Consistency;
 use kv_store::{Done, Field, Keys, Read};
@@ -15,7 +15,9 @@ pub(crate) async fn lock(
     command: &[String],
 ) -> Result<Option<i32>, Failure> {
     let stop = leased_command::stop_signal()?;
-    with_lock(requester, request, ("the lock", ""), stop.requested(), async |position, lease| {
+    // Unlike a candidate in an election, the holder of a lock publishes no value.
+    let value = "";
+    with_lock(requester, request, ("the lock", value), stop.requested(), async |position, lease| {
         if command.is_empty() {
             print(&format!("{}\n", String::from_utf8_lossy(&position.key)))?;
         }
@@ -53,8 +55,10 @@ pub(crate) async fn elect(
 
 /// Prints the current leader.
 pub(crate) async fn leader(requester: &Requester, name: &str) -> Result<(), Failure> {
+    // Each candidate has a key. The one that was created first belongs to the leader.
+    let is_descending = false;
     let read_first = Read {
-        order: Some((Field::Created, false)),
+        order: Some((Field::Created, is_descending)),
         limit: Some(1),
         ..Read::of(Keys::with_prefix(format!("{name}/").as_bytes()))
     };
@@ -62,5 +66,5 @@ pub(crate) async fn leader(requester: &Requester, name: &str) -> Result<(), Fail
     let Done::Read(result) = answer.done else { unreachable!("a read returns pairs") };
     let leader =
         result.pairs.first().ok_or_else(|| Failure::No(format!("no leader for {name:?}")))?;
-    crate::show::value(&String::from_utf8_lossy(&leader.value))
+    print_value(String::from_utf8_lossy(&leader.value).as_bytes())
 }

@@ -38,6 +38,7 @@ pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Id
     let user = user.or_else(|| env_var("KV_USER"));
     let password = env_var("KV_PASSWORD");
 
+    // Present a default certificate, unless the user logs in with their own.
     let mut certificate = DEFAULT_CLIENTS.into_iter().find(|name| has_certificate(folder, name));
     let mut credentials = None;
     if let Some(token) = token {
@@ -89,6 +90,7 @@ fn password_credentials(user: &str, password: Option<&str>) -> Result<Credential
 
 /// Loads the CA from `folder`, and the certificate with this name if there is one.
 fn open_tls(folder: &Path, name: Option<&str>) -> Result<Tls, Failure> {
+    // Empty paths mean that the client has no certificate.
     let mut files = Files {
         authority: folder.join("ca.pem"),
         certificate: PathBuf::new(),
@@ -150,7 +152,8 @@ impl Requester {
             match answer {
                 Ok(Ok(_)) => break,
                 Ok(Err(NodeError::Auth(error))) => return Err(Failure::Usage(error.to_string())),
-                // A client without a certificate is refused during the handshake.
+                // A client without a certificate is refused during the handshake. A refusal for
+                // lack of a leader says nothing about the login.
                 Err(RpcError::Send(error)) if self.options.credentials.is_some() => {
                     if let Some(Unreachable { why, .. }) = error.downcast_ref::<Unreachable>()
                         && why.kind() == ErrorKind::PermissionDenied

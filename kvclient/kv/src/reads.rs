@@ -17,7 +17,7 @@ impl Requester {
         key: &Bytes,
         consistency: Consistency,
     ) -> Result<(Option<Bytes>, ReadInfo), Failure> {
-        // The key itself is the first key with this prefix.
+        // List one key with this prefix. If the key exists, it sorts first among them.
         let read_first = async |node: &NodeClient| {
             node.pairs(context(), key.clone(), None, 1, consistency).await
         };
@@ -71,6 +71,8 @@ impl Requester {
                 Err(error) => Err(error),
             })
         };
+        // The outer `None` means that the servers lack this call, and the inner one that they do
+        // not run the store.
         let Some(Some(answer)) = self.ask_if_supported(find).await? else { return Ok(None) };
         match answer?.done {
             Done::Read(result) => Ok(Some(result)),
@@ -257,6 +259,7 @@ impl<'a> Pages<'a> {
         let Some(result) = self.requester.find_in_store(&read, self.consistency).await? else {
             return Ok(None);
         };
+        // These reads have no log index or revision to report. `Pages::next` ends the listing.
         let read_info = ReadInfo { consistency: self.consistency, index: 0, age_ms: None };
         let pairs = hidden.advance(result);
         self.next = NextRequest::Hidden(hidden);

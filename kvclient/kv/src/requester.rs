@@ -43,13 +43,13 @@ impl Requester {
     /// Returns whether a majority of the servers is available. If not, a stale read may miss
     /// committed writes.
     pub(crate) async fn has_majority(&self) -> bool {
-        // A denial is also confirmed by a majority.
+        // Read an arbitrary key. A majority must confirm the read, even if it ends in a denial.
         let strong_read = async |node: &NodeClient| {
             node.read(context(), "any".to_owned(), Consistency::Strong).await
         };
-        timeout(ELECTION_TIMEOUT, self.cluster.request(strong_read))
-            .await
-            .is_ok_and(|read| matches!(read, Ok(Ok(_) | Err(NodeError::Auth(_)))))
+        let response = timeout(ELECTION_TIMEOUT, self.cluster.request(strong_read)).await;
+        let Ok(Ok(result)) = response else { return false };
+        matches!(result, Ok(_) | Err(NodeError::Auth(_)))
     }
 
     /// Resolves a server name from the command line.

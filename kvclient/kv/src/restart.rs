@@ -5,7 +5,7 @@
 //! have.
 
 use crate::Failure;
-use crate::cluster::{POLL_INTERVAL, leader_status, request_stop_permit};
+use crate::cluster::{POLL_INTERVAL, StopPermit, leader_status, request_stop_permit};
 use crate::requester::Requester;
 use crate::show::{escape_line, print};
 use anyhow::{anyhow, bail};
@@ -35,6 +35,7 @@ pub(crate) async fn restart(
                 .to_owned(),
         ));
     }
+    // Fewer than three voters have no quorum while one of them is down.
     let needs_downtime = members.iter().filter(|member| member.votes).count() < 3;
     if needs_downtime && !allow_downtime {
         let reason = "a cluster with fewer than three servers is unavailable during a restart. To \
@@ -94,11 +95,15 @@ impl Restart<'_> {
         let command = self.expand(command)?;
         let before = self.status().await.map_err(|error| Failure::Cluster(error.to_string()))?;
 
+        // Wait until the other servers form a quorum without this one.
         if !needs_downtime
-            && let Some(reason) = request_stop_permit(requester, server, self.timeout).await?
+            && let StopPermit::Refused(reason) =
+                request_stop_permit(requester, server, self.timeout).await?
         {
             return Err(Failure::No(reason));
         }
+
+        // Transfer leadership first, so that the cluster keeps a leader during the restart.
         if before.leader == Some(server)
             && before.members.iter().filter(|member| member.votes).count() > 1
         {
@@ -175,7 +180,7 @@ async fn execute(command: Vec<String>) -> anyhow::Result<()> {
     let result =
         tokio::task::spawn_blocking(move || Command::new(&command[0]).args(&command[1..]).status())
             .await;
-    match result.map_err(std::io::Error::other).and_then(|status| status) {
+    match result.unwrap_or_else(|panicked| Err(std::io::Error::other(panicked))) {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => bail!("`{command_line}` failed ({status})"),
         Err(error) => bail!("`{command_line}` did not start: {error}"),

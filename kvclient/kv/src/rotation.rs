@@ -44,10 +44,9 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
     } else {
         (RotationRequest::Start, Step::TrustsBoth, "both CAs are trusted")
     };
-    let (status, lagging) = repeat_until(requester, request, target).await?;
+    let Progress { finished, lagging } = repeat_until(requester, request, target).await?;
 
-    let finished = join_names(status.steps.keys().filter(|server| !lagging.contains(server)));
-    print(&format!("{outcome} on {finished}\n"))?;
+    print(&format!("{outcome} on {}\n", join_names(&finished)))?;
     if !lagging.is_empty() {
         print(&format!(
             "not responding: {}. A server catches up when it starts\n",
@@ -63,25 +62,33 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
     Ok(())
 }
 
+/// Which servers have reached a step of the rotation.
+struct Progress {
+    finished: Vec<Server>,
+    lagging: Vec<Server>,
+}
+
 /// Repeats a request until a majority of the servers has reached `target`, and the others are down.
-/// Returns the last status and those other servers.
 async fn repeat_until(
     requester: &Requester,
     request: RotationRequest,
     target: Step,
-) -> Result<(RotationStatus, Vec<Server>), Failure> {
+) -> Result<Progress, Failure> {
     let deadline = Instant::now() + requester.timeout + STEPS_TIMEOUT;
     loop {
         let status = send(requester, request).await?;
+        let mut finished = Vec::new();
         let mut lagging = Vec::new();
         for (server, step) in &status.steps {
             if *step < target {
                 lagging.push(*server);
+            } else {
+                finished.push(*server);
             }
         }
-        let is_minority = 2 * lagging.len() < status.steps.len();
-        if is_minority && lagging.iter().all(|server| status.down.contains(server)) {
-            return Ok((status, lagging));
+        let has_majority = finished.len() > lagging.len();
+        if has_majority && lagging.iter().all(|server| status.down.contains(server)) {
+            return Ok(Progress { finished, lagging });
         }
 
         if Instant::now() >= deadline {

@@ -3,7 +3,7 @@
 use crate::Failure;
 use crate::leased_command;
 use crate::requester::Requester;
-use crate::show::{escape_line, json as print_json, print};
+use crate::show::{escape_line, print, print_json};
 use clap::{Args, Subcommand};
 use kv_cluster::lease::with_lease;
 use kv_cluster::protocol::{Consistency, Events};
@@ -11,7 +11,7 @@ use kv_cluster::services::{self, key, keys, parse_key, validate_name};
 use kv_store::{Done, Event, LeaseId, Pair, Read, Revision};
 use labrpc::context;
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 #[derive(Subcommand)]
 pub(crate) enum ServiceCommand {
@@ -110,10 +110,12 @@ async fn renew(
     }
 
     // Renew each lease once. Addresses that were registered together share one.
-    let ids = Vec::from_iter(BTreeSet::from_iter(leases.iter().copied()));
+    let mut ids = leases.clone();
+    ids.sort_unstable();
+    ids.dedup();
     let seconds = requester.ask(async |node| node.renew(context(), ids.clone()).await).await?;
 
-    // A lease may have expired since the read.
+    // A lease that has expired since the read has 0 seconds left.
     let seconds_left: BTreeMap<&LeaseId, &i64> = ids.iter().zip(&seconds).collect();
     for (address, lease) in addresses.iter().zip(&leases) {
         if seconds_left.get(lease).is_none_or(|left| **left == 0) {

@@ -19,18 +19,13 @@ pub(crate) fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
     }
 }
 
-pub(crate) fn json(value: &impl Serialize) -> Result<(), Failure> {
+pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
     print(&(serde_json::to_string(value).expect("results are always serializable") + "\n"))
 }
 
 /// Prints a value. Control characters are escaped on a terminal, but not in a pipe or file. Adds a
 /// trailing newline if it is missing.
-pub(crate) fn value(value: &str) -> Result<(), Failure> {
-    value_bytes(value.as_bytes())
-}
-
-/// Like [`value`], for arbitrary bytes.
-pub(crate) fn value_bytes(value: &[u8]) -> Result<(), Failure> {
+pub(crate) fn print_value(value: &[u8]) -> Result<(), Failure> {
     let end = if value.ends_with(b"\n") { "" } else { "\n" };
     if !io::stdout().is_terminal() {
         return print_bytes(&[value, end.as_bytes()].concat());

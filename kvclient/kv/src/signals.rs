@@ -33,7 +33,8 @@ impl StopSignal {
     }
 
     fn on_signal(&self, from_keyboard: bool) {
-        if !(from_keyboard && self.is_command_running.load(Ordering::Relaxed)) {
+        let is_for_command = from_keyboard && self.is_command_running.load(Ordering::Relaxed);
+        if !is_for_command {
             self.notify.notify_one();
         }
     }
@@ -69,7 +70,8 @@ mod system {
         let mut signals = Signals::new(termination_signals())?;
         std::thread::spawn(move || {
             for signal in signals.forever() {
-                stop.on_signal([SIGINT, SIGQUIT].contains(&signal) && is_foreground());
+                let from_keyboard = [SIGINT, SIGQUIT].contains(&signal) && is_foreground();
+                stop.on_signal(from_keyboard);
             }
         });
         Ok(())

@@ -6,7 +6,7 @@
 
 use crate::Failure;
 use crate::requester::Requester;
-use crate::show::{escape_line, json, print, table};
+use crate::show::{escape_line, print, print_json, table};
 use bytesize::ByteSize;
 use futures::future::join_all;
 use kv_cluster::NodeClient;
@@ -73,20 +73,22 @@ const MAX_ATTEMPTS: usize = 5;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Failure> {
-    let (mut reports, mut leader) = query_servers(requester).await?;
+    // Query again while a server responds but is unavailable, because a newly started server or
+    // newly elected leader needs a moment to settle.
+    let mut survey = query_servers(requester).await?;
     for _ in 1..MAX_ATTEMPTS {
-        // A newly started server or newly elected leader needs a moment to settle.
-        if leader.is_none()
-            || reports.iter().all(|report| report.status.is_none() || report.error.is_none())
-        {
+        let is_settling =
+            survey.reports.iter().any(|report| report.status.is_some() && report.error.is_some());
+        if survey.leader.is_none() || !is_settling {
             break;
         }
         tokio::time::sleep(RETRY_DELAY).await;
-        (reports, leader) = query_servers(requester).await?;
+        survey = query_servers(requester).await?;
     }
+    let Survey { reports, leader } = survey;
 
     if as_json {
-        json(&reports)?;
+        print_json(&reports)?;
     } else {
         print(&table(&rows(&reports)))?;
         for reason in reports.iter().flat_map(problem_messages) {
@@ -108,11 +110,11 @@ fn check_accepts_writes(
     voters: &[&ServerReport],
     leader: Option<Server>,
 ) -> Result<Server, Failure> {
-    let running = voters.iter().filter(|report| report.error.is_none()).count();
+    let available_count = voters.iter().filter(|report| report.error.is_none()).count();
     let majority = voters.len() / 2 + 1;
     let leader = match leader {
-        Some(leader) if running >= majority => leader,
-        _ => return Err(Failure::Cluster(unavailable_message(voters, running, majority))),
+        Some(leader) if available_count >= majority => leader,
+        _ => return Err(Failure::Cluster(unavailable_message(voters, available_count, majority))),
     };
 
     if let Some(report) = voters.iter().find(|report| report.server == leader)
@@ -151,15 +153,15 @@ fn print_tolerance(voters: &[&ServerReport], leader: Server) -> Result<(), Failu
 
 /// Returns the healthy servers, and the pairs that reject each other.
 fn cluster_health(voters: &[&ServerReport]) -> ClusterHealth {
-    let running: BTreeSet<Server> =
+    let available: BTreeSet<Server> =
         voters.iter().filter(|report| report.error.is_none()).map(|report| report.server).collect();
     let mut conflicts = BTreeSet::new();
     for report in voters {
         let Some(status) = &report.status else { continue };
         for member in &status.members {
             if member.refused.is_some()
-                && running.contains(&report.server)
-                && running.contains(&member.server)
+                && available.contains(&report.server)
+                && available.contains(&member.server)
             {
                 // Order the pair, so that it counts once if both servers report it.
                 conflicts
@@ -167,11 +169,15 @@ fn cluster_health(voters: &[&ServerReport]) -> ClusterHealth {
             }
         }
     }
-    ClusterHealth { up: running, conflicts }
+    ClusterHealth { up: available, conflicts }
 }
 
 /// Explains why the cluster is not accepting writes and how to fix it.
-fn unavailable_message(voters: &[&ServerReport], running: usize, majority: usize) -> String {
+fn unavailable_message(
+    voters: &[&ServerReport],
+    available_count: usize,
+    majority: usize,
+) -> String {
     let unavailable: Vec<String> = voters
         .iter()
         .filter(|report| report.error.is_some())
@@ -179,10 +185,10 @@ fn unavailable_message(voters: &[&ServerReport], running: usize, majority: usize
         .collect();
     let voter_count = voters.len();
     let reason = format!(
-        "the cluster is not accepting writes: {running} of {voter_count} servers are available, \
-         but it needs {majority}, including a leader"
+        "the cluster is not accepting writes: {available_count} of {voter_count} servers are \
+         available, but it needs {majority}, including a leader"
     );
-    if running >= majority {
+    if available_count >= majority {
         return reason;
     }
     format!(
@@ -197,8 +203,10 @@ fn unavailable_message(voters: &[&ServerReport], running: usize, majority: usize
 fn problem_messages(report: &ServerReport) -> Vec<String> {
     let mut messages = Vec::new();
     // The table already shows the error of a server that does not respond.
-    if report.status.is_some() {
-        messages.extend(report.error.clone());
+    if report.status.is_some()
+        && let Some(error) = &report.error
+    {
+        messages.push(error.clone());
     }
     for problem in report.problems(Severity::Warning) {
         messages.push(format!("{}: {problem}", report.server));
@@ -217,8 +225,10 @@ pub(crate) async fn explain(requester: &Requester, reason: String) -> String {
     for response in join_all(requests).await {
         let Ok(Ok(checks)) = response else { continue };
         for check in checks {
-            if !check.harmless || check.fails(Check::MEMORY) {
-                problems.extend(check.problem);
+            // Reaching the memory quota does not make a server unready, but it does fail writes.
+            let can_fail_requests = !check.harmless || check.fails(Check::MEMORY);
+            if can_fail_requests && let Some(problem) = check.problem {
+                problems.insert(problem);
             }
         }
     }
@@ -228,10 +238,13 @@ pub(crate) async fn explain(requester: &Requester, reason: String) -> String {
     lines.join("\n")
 }
 
-/// Queries every server once. Returns the results and the leader, if there is one.
-async fn query_servers(
-    requester: &Requester,
-) -> Result<(Vec<ServerReport>, Option<Server>), Failure> {
+/// The result of querying every server once.
+struct Survey {
+    reports: Vec<ServerReport>,
+    leader: Option<Server>,
+}
+
+async fn query_servers(requester: &Requester) -> Result<Survey, Failure> {
     let cluster_error = |reason: kv_cluster::ClusterError| Failure::Cluster(reason.to_string());
     let (status, members) = requester.cluster.discover().await.map_err(cluster_error)?;
     let check_health = async |node: &NodeClient| {
@@ -266,7 +279,7 @@ async fn query_servers(
     for report in &mut reports {
         assess(report, &cluster, leader.as_ref());
     }
-    Ok((reports, leader.map(|leader| leader.server)))
+    Ok(Survey { reports, leader: leader.map(|leader| leader.server) })
 }
 
 /// Records in a server's report whether it votes, and why it is unavailable.

@@ -3,7 +3,7 @@
 use crate::Failure;
 use crate::bytes::{bytes_parser, quoted};
 use crate::requester::Requester;
-use crate::show::{escape_line, json as print_json, print};
+use crate::show::{escape_line, print, print_json};
 use clap::Args;
 use kv_cluster::auth::keys_with_prefix;
 use kv_cluster::protocol::{Consistency, Events, MAX_REQUEST_BYTES};
@@ -140,6 +140,7 @@ pub(crate) async fn keep_alive(requester: &Requester, lease: LeaseId) -> Result<
     loop {
         let seconds = requester.renew(lease).await?;
         print(&format!("{seconds} s\n"))?;
+        // Renew again after a third of the TTL, which leaves time for retries.
         tokio::time::sleep(Duration::from_secs(seconds.unsigned_abs()) / 3).await;
     }
 }
@@ -158,7 +159,7 @@ pub(crate) async fn leases(requester: &Requester, as_json: bool) -> Result<(), F
 }
 
 pub(crate) async fn remaining(requester: &Requester, lease: LeaseId) -> Result<(), Failure> {
-    let remaining = requester.ask(async |node| node.remaining(context(), lease).await).await?;
-    let (remaining, granted) = remaining.ok_or(CommandError::NoLease)?;
-    print(&format!("{remaining} s remaining of {granted} s\n"))
+    let ttl = requester.ask(async |node| node.remaining(context(), lease).await).await?;
+    let (seconds_left, seconds_granted) = ttl.ok_or(CommandError::NoLease)?;
+    print(&format!("{seconds_left} s remaining of {seconds_granted} s\n"))
 }

@@ -13,6 +13,7 @@ const CLIENT_NAME: &str = "kv";
 
 /// Creates a user's certificate.
 pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
+    // The name becomes part of two file names, which must not be those of the CA or of a key.
     let is_plain = user.chars().all(|c| c.is_alphanumeric() || "-_.@".contains(c));
     if !is_plain
         || !user.starts_with(char::is_alphanumeric)
@@ -89,7 +90,7 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
     })?;
     let requested = parse_servers(servers)?;
     for holder in &requested {
-        if !existing.iter().any(|old| old.name == holder.name) {
+        if !existing.iter().any(|current| current.name == holder.name) {
             return Err(Failure::Usage(format!(
                 "no certificate for {} in {}. To create it, run `kv tls init`",
                 holder.name,
@@ -97,15 +98,17 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
             )));
         }
     }
+
+    // Renew only the requested certificates, or all if none is named.
     if !requested.is_empty() {
-        existing.retain(|old| requested.iter().any(|holder| holder.name == old.name));
+        existing.retain(|current| requested.iter().any(|holder| holder.name == current.name));
     }
 
     // A certificate keeps its hosts unless new ones are given.
-    for mut new in requested.into_iter().filter(|holder| !holder.hosts.is_empty()) {
-        add_loopback_names(&mut new);
-        for old in existing.iter_mut().filter(|old| old.name == new.name) {
-            *old = new.clone();
+    for mut replacement in requested.into_iter().filter(|holder| !holder.hosts.is_empty()) {
+        add_loopback_names(&mut replacement);
+        for current in existing.iter_mut().filter(|current| current.name == replacement.name) {
+            *current = replacement.clone();
         }
     }
 

@@ -78,17 +78,21 @@ async fn write(
     let mut json = Vec::new();
     let mut count = 0;
     let mut has_binary = false;
-    let (index, first_revision) =
-        first_page.as_ref().map_or((0, 0), |page| (page.how.index, page.revision));
+    let index = first_page.as_ref().map_or(0, |page| page.how.index);
+    // A service without revisions reports 0.
+    let start_revision =
+        first_page.as_ref().map(|page| page.revision).filter(|revision| *revision > 0);
     let mut export = Export::begin(index, &mut json);
 
     // First pass: write the text pairs.
     let mut next = first_page;
     while let Some(Pairs { pairs, .. }) = next {
         count += pairs.len() as u64;
-        has_binary |= pairs.iter().any(|pair| as_text(pair).is_none());
-        for (key, value) in pairs.iter().filter_map(as_text) {
-            export.add(key, value, &mut json);
+        for pair in &pairs {
+            match as_text(pair) {
+                Some((key, value)) => export.add(key, value, &mut json),
+                None => has_binary = true,
+            }
         }
         out.write_all(&json).map_err(|error| out.write_error(&error))?;
         json.clear();
@@ -99,7 +103,7 @@ async fn write(
     // started, because a pair that became text may have been missed in the first pass.
     while has_binary && let Some(Pairs { pairs, .. }) = second_pass.next().await? {
         for pair in &pairs {
-            let has_changed = first_revision > 0 && pair.modified > first_revision;
+            let has_changed = start_revision.is_some_and(|start| pair.modified > start);
             if has_changed || as_text(pair).is_none() {
                 export.add_other(&pair.key, &pair.value, pair.modified, &mut json);
             }
@@ -213,9 +217,9 @@ impl Import<'_> {
     /// Divides the entries among the clients, which write concurrently.
     async fn put_texts(&mut self, entries: &[Entry]) -> Result<(), Failure> {
         let per_client = entries.len().div_ceil(self.clients.len()).max(1);
-        let shares = self.clients.iter_mut().zip(entries.chunks(per_client));
-        let writes = shares.map(async |(client, share)| {
-            for Entry { key, value } in share {
+        let assignments = self.clients.iter_mut().zip(entries.chunks(per_client));
+        let writes = assignments.map(async |(client, chunk)| {
+            for Entry { key, value } in chunk {
                 client.put(key, value).await?;
             }
             Ok::<_, KvError>(())
@@ -226,9 +230,9 @@ impl Import<'_> {
 
     /// Writes the pairs to the store, several at a time.
     async fn put_binary(&self, binary: BinaryBatch) -> Result<(), Failure> {
-        let puts = binary
-            .into_iter()
-            .map(async |(key, value)| self.requester.put_bytes(key.into(), value.into(), 0).await);
+        let puts = binary.into_iter().map(async |(key, value)| {
+            self.requester.put_bytes(key.into(), value.into(), None).await
+        });
         stream::iter(puts).buffer_unordered(IMPORT_CLIENTS).try_collect::<()>().await
     }
 

@@ -43,7 +43,7 @@ impl RunningCommand {
             if let Ok(Some(status)) = self.command.borrow_mut().try_wait() {
                 return status.code().unwrap_or(1);
             }
-            if self.kill_at.get().is_some_and(|at| Instant::now() >= at) {
+            if self.kill_at.get().is_some_and(|deadline| Instant::now() >= deadline) {
                 let _ = self.command.borrow_mut().kill();
             }
             sleep(POLL_INTERVAL).await;

@@ -4,11 +4,11 @@ use crate::Failure;
 use crate::bytes::{bytes_parser, quoted};
 use crate::login::new_password;
 use crate::requester::Requester;
-use crate::show::{escape_line, json, print, table};
+use crate::show::{escape_line, print, print_json, table};
 use clap::{Args, Subcommand, ValueEnum};
 use kv_cluster::NodeClient;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Overview, describe_keys, keys_with_prefix};
-use kv_store::auth::{Access, AuthChange, AuthError, Permission, ROOT};
+use kv_store::auth::{Access, AuthChange, AuthError, Permission, ROOT, Secret};
 use kv_store::{Bytes, Keys};
 use labrpc::context;
 
@@ -178,50 +178,50 @@ async fn send(requester: &Requester, request: AuthRequest) -> Result<(), Failure
 }
 
 pub(crate) async fn user(requester: &Requester, command: UserCommand) -> Result<(), Failure> {
-    // The overview grows with the number of users, so it is fetched only where it is needed.
-    let overview = match &command {
-        UserCommand::Add { roles, .. } if roles.is_empty() => Overview::default(),
-        UserCommand::Delete { .. } | UserCommand::Grant { .. } | UserCommand::Revoke { .. } => {
-            Overview::default()
-        }
-        _ => overview(requester).await?,
-    };
     let change = match command {
         UserCommand::Add { user, roles, no_password } => {
-            return add_user(requester, &overview, user, roles, no_password).await;
+            return add_user(requester, user, roles, no_password).await;
         }
-        UserCommand::Passwd { user }
-            if overview.users.get(&user).is_some_and(|user| !user.password) =>
-        {
-            let reason = "cannot set a password: this user logs in only with a certificate. Delete \
-                          the user and add it again";
-            return Err(Failure::Usage(reason.to_owned()));
-        }
-        UserCommand::Passwd { user } => {
-            return send(requester, AuthRequest::SetPassword(user.clone(), new_password(&user)?))
-                .await;
-        }
+        UserCommand::Passwd { user } => return set_password(requester, user).await,
         UserCommand::Delete { user } => AuthChange::DeleteUser { user },
         UserCommand::Grant { user, role } => AuthChange::GrantRole { user, role },
         UserCommand::Revoke { user, role } => AuthChange::RevokeRole { user, role },
-        UserCommand::List { json: true } => return json(&overview.to_json()["users"]),
-        UserCommand::List { json: false } => return print(&table(&user_rows(&overview))),
+        UserCommand::List { json: true } => {
+            return print_json(&overview(requester).await?.to_json()["users"]);
+        }
+        UserCommand::List { json: false } => {
+            return print(&table(&user_rows(&overview(requester).await?)));
+        }
     };
     send(requester, AuthRequest::Change(change)).await
 }
 
+async fn set_password(requester: &Requester, user: String) -> Result<(), Failure> {
+    let overview = overview(requester).await?;
+    if overview.users.get(&user).is_some_and(|existing| !existing.password) {
+        let reason = "cannot set a password: this user logs in only with a certificate. Delete the \
+                      user and add it again";
+        return Err(Failure::Usage(reason.to_owned()));
+    }
+    let password = new_password(&user)?;
+    send(requester, AuthRequest::SetPassword(user, password)).await
+}
+
 async fn add_user(
     requester: &Requester,
-    overview: &Overview,
     user: String,
     roles: Vec<String>,
     no_password: bool,
 ) -> Result<(), Failure> {
-    // Check the roles first. Otherwise the user would be created with only some of them.
-    for role in &roles {
-        if role != ROOT && !overview.roles.contains_key(role) {
-            let role = quoted(role.as_bytes());
-            return Err(Failure::Usage(format!("{role}: {}", AuthError::RoleNotFound)));
+    // Check the roles first. Otherwise the user would be created with only some of them. The
+    // overview grows with the number of users, so fetch it only if there is a role to check.
+    if !roles.is_empty() {
+        let overview = overview(requester).await?;
+        for role in &roles {
+            if role != ROOT && !overview.roles.contains_key(role) {
+                let role = quoted(role.as_bytes());
+                return Err(Failure::Usage(format!("{role}: {}", AuthError::RoleNotFound)));
+            }
         }
     }
 
@@ -263,7 +263,7 @@ pub(crate) async fn role(requester: &Requester, command: RoleCommand) -> Result<
             AuthChange::RevokePermission { role, keys: keys.into() }
         }
         RoleCommand::List { json: true } => {
-            return json(&overview(requester).await?.to_json()["roles"]);
+            return print_json(&overview(requester).await?.to_json()["roles"]);
         }
         RoleCommand::List { json: false } => {
             return print(&table(&role_rows(&overview(requester).await?)));
@@ -318,7 +318,7 @@ pub(crate) async fn auth(requester: &Requester, command: AuthCommand) -> Result<
             _ => print("disabled\n"),
         },
         AuthCommand::Token => match query(requester, AuthRequest::Login).await? {
-            AuthResponse::Token(token) => print(&format!("{}\n", token.0)),
+            AuthResponse::Token(Secret(token)) => print(&format!("{token}\n")),
             _ => Err(Failure::Cluster("unexpected response from the server".to_owned())),
         },
     }

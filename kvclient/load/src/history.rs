@@ -40,28 +40,29 @@ impl History {
         Ok(History { lines, count: AtomicU64::new(0) })
     }
 
-    /// Records the start of the client's `number`-th operation. Clients and operations are numbered
-    /// from 1.
-    pub(crate) fn invoke(&self, client: u32, number: u64, call: &KvCall, at: Duration) {
-        let op = Op { client_id: client, op_id: number };
-        self.write(
-            Node::Client(client),
-            2 * number - 1,
-            Event::Invoke { op, call: Box::new(call.clone()) },
-            at,
-        );
+    /// Records the start of an operation. `elapsed` is the time since the start of the run.
+    ///
+    /// A client's operations and records are both numbered from 1, and each operation has two
+    /// records. Operation n therefore has the records 2n - 1 and 2n.
+    pub(crate) fn invoke(&self, op: Op, call: &KvCall, elapsed: Duration) {
+        let event = Event::Invoke { op, call: Box::new(call.clone()) };
+        self.write(Node::Client(op.client_id), 2 * op.op_id - 1, event, elapsed);
     }
 
     /// Records the outcome of an operation.
-    pub(crate) fn complete(&self, client: u32, number: u64, outcome: KvOutcome, at: Duration) {
-        let op = Op { client_id: client, op_id: number };
-        self.write(Node::Client(client), 2 * number, Event::Return { op, outcome }, at);
+    pub(crate) fn complete(&self, op: Op, outcome: KvOutcome, elapsed: Duration) {
+        self.write(
+            Node::Client(op.client_id),
+            2 * op.op_id,
+            Event::Return { op, outcome },
+            elapsed,
+        );
     }
 
     /// Writes the `seq`-th record of a node.
-    fn write(&self, node: Node, seq: u64, event: Event, at: Duration) {
+    fn write(&self, node: Node, seq: u64, event: Event, elapsed: Duration) {
         self.count.fetch_add(1, Ordering::Relaxed);
-        let t_ns = u64::try_from(at.as_nanos()).unwrap_or(u64::MAX);
+        let t_ns = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
         let at = Stamp { node, inc: 1, seq };
         self.lines.write(&Record { at, t_ns, event, state: None, cause: None, clock: None });
     }
@@ -70,9 +71,9 @@ impl History {
     ///
     /// # Errors
     /// Returns an error if this or an earlier write failed.
-    pub(crate) fn finish(&self, at: Duration) -> io::Result<()> {
+    pub(crate) fn finish(&self, elapsed: Duration) -> io::Result<()> {
         let records = self.count.load(Ordering::Relaxed);
-        self.write(Node::Run, 1, Event::RunEnd { records, completed: true }, at);
+        self.write(Node::Run, 1, Event::RunEnd { records, completed: true }, elapsed);
         self.lines.finish()
     }
 }

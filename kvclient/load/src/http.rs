@@ -62,6 +62,30 @@ impl Store for Http {
     }
 }
 
+struct RequestBody {
+    content_type: &'static str,
+    text: String,
+}
+
+impl RequestBody {
+    /// Returns the body of the request for a call, if it needs one.
+    fn for_call(call: &KvCall) -> Option<RequestBody> {
+        let json = match call {
+            KvCall::Get { .. } | KvCall::Delete { .. } => return None,
+            KvCall::Put { value, .. } => {
+                return Some(RequestBody { content_type: "text/plain", text: value.clone() });
+            }
+            KvCall::Append { value, .. } => serde_json::json!({ "append": value }),
+            KvCall::Cas { from, to, .. } => {
+                // In a call, an empty value stands for a missing key. In JSON, `null` does.
+                let from = if from.is_empty() { None } else { Some(from) };
+                serde_json::json!({ "value": to, "if": from })
+            }
+        };
+        Some(RequestBody { content_type: "application/json", text: json.to_string() })
+    }
+}
+
 /// The response fields that this client uses.
 #[derive(Deserialize)]
 struct ResponseBody {
@@ -110,32 +134,28 @@ impl HttpClient {
     }
 
     /// Writes the request into the buffer.
-    fn write(&mut self, call: &KvCall) {
-        let (method, body) = match call {
-            KvCall::Get { .. } => ("GET", None),
-            KvCall::Delete { .. } => ("DELETE", None),
-            KvCall::Put { value, .. } => ("PUT", Some(("text/plain", value.clone()))),
-            KvCall::Append { value, .. } => (
-                "PUT",
-                Some(("application/json", serde_json::json!({ "append": value }).to_string())),
-            ),
-            KvCall::Cas { from, to, .. } => {
-                let from = if from.is_empty() { None } else { Some(from) };
-                let body = serde_json::json!({ "value": to, "if": from });
-                ("PUT", Some(("application/json", body.to_string())))
-            }
+    fn encode_request(&mut self, call: &KvCall) {
+        let method = match call {
+            KvCall::Get { .. } => "GET",
+            KvCall::Delete { .. } => "DELETE",
+            KvCall::Put { .. } | KvCall::Append { .. } | KvCall::Cas { .. } => "PUT",
         };
 
         let mut out = std::mem::take(&mut self.buffer);
         out.clear();
         let key = utf8_percent_encode(call.key(), RESERVED);
-        let result = write!(out, "{method} /kv/{key} HTTP/1.1\r\nhost: {}\r\n", self.server());
-        let result = result.and_then(|()| match body {
-            Some((kind, body)) => {
-                write!(out, "content-type: {kind}\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+        write!(out, "{method} /kv/{key} HTTP/1.1\r\nhost: {}\r\n", self.server())
+            .expect("writing to memory cannot fail");
+        let result = match RequestBody::for_call(call) {
+            Some(RequestBody { content_type, text }) => {
+                let length = text.len();
+                write!(
+                    out,
+                    "content-type: {content_type}\r\ncontent-length: {length}\r\n\r\n{text}"
+                )
             }
             None => write!(out, "\r\n"),
-        });
+        };
         result.expect("writing to memory cannot fail");
         self.buffer = out;
     }
@@ -196,7 +216,7 @@ impl Client for HttpClient {
             return Err(OperationError::refused(format!("cannot connect: {}", error.kind())));
         }
 
-        self.write(&call);
+        self.encode_request(&call);
         let response = timeout(self.http.timeout, self.exchange()).await;
         let head = match response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
             Ok(head) => head,

@@ -85,7 +85,7 @@ impl Native {
             let end_for = |(server, connection): (&Server, &Connection<_, _>)| {
                 (*server, End::over_tcp(me, Rc::new(|| None), connection.clone()))
             };
-            // A client starts with the first server in its list.
+            // Rotate the servers to spread the load, because a client starts with the first.
             let ends = connections
                 .iter()
                 .cycle()

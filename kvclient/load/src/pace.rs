@@ -11,13 +11,24 @@ use tokio::time::{Instant, sleep_until};
 /// at most this much, the delay is attributed to the machine and not counted as latency.
 const TIMER_TOLERANCE: Duration = Duration::from_millis(2);
 
+/// Within this time before the end of a run, no new reporting interval starts.
+const END_MARGIN: Duration = Duration::from_millis(500);
+
+/// An operation that a client may start now.
+pub(crate) struct ScheduledOperation {
+    /// Its zero-based number across all clients.
+    pub(crate) number: u64,
+    /// The time from which its latency is measured.
+    pub(crate) due: Instant,
+}
+
 /// The schedule of a run.
 pub(crate) struct Schedule {
     start: Instant,
     /// The time after which no more operations start.
     end: Option<Instant>,
-    /// Nanoseconds between two operations; 0 if the rate is unlimited.
-    interval_ns: f64,
+    /// Nanoseconds between two operations; `None` if the rate is unlimited.
+    interval_ns: Option<f64>,
     /// The number of operations started, including the warm-up.
     started_count: AtomicU64,
     /// Maximum number of operations.
@@ -31,7 +42,7 @@ impl Schedule {
         rate: Option<f64>,
         max_operations: Option<u64>,
     ) -> Schedule {
-        let interval_ns = rate.map_or(0.0, |rate| 1e9 / rate);
+        let interval_ns = rate.map(|rate| 1e9 / rate);
         Schedule {
             start,
             end,
@@ -42,13 +53,12 @@ impl Schedule {
     }
 
     /// Returns whether the run ends at or shortly after this time.
-    pub(crate) fn is_near_end(&self, at: Instant) -> bool {
-        self.end.is_some_and(|end| end < at + Duration::from_millis(500))
+    pub(crate) fn is_near_end(&self, time: Instant) -> bool {
+        self.end.is_some_and(|end| end < time + END_MARGIN)
     }
 
-    /// Waits until the next operation is due. Returns its zero-based number across all clients and
-    /// the time from which its latency is measured, or `None` if the run is over.
-    pub(crate) async fn next(&self) -> Option<(u64, Instant)> {
+    /// Waits until the next operation is due. Returns `None` if the run is over.
+    pub(crate) async fn next(&self) -> Option<ScheduledOperation> {
         let number = self.started_count.fetch_add(1, Ordering::Relaxed);
         if number >= self.max_operations {
             return None;
@@ -56,20 +66,20 @@ impl Schedule {
 
         // Without a rate, the operation starts at once.
         let now = Instant::now();
-        if self.interval_ns == 0.0 {
+        let Some(interval_ns) = self.interval_ns else {
             let is_over = self.end.is_some_and(|end| now >= end);
-            return if is_over { None } else { Some((number, now)) };
-        }
+            return if is_over { None } else { Some(ScheduledOperation { number, due: now }) };
+        };
 
         // At a fixed rate, a late operation still counts from the time at which it was due.
-        let due = self.start + Duration::from_nanos((number as f64 * self.interval_ns) as u64);
+        let due = self.start + Duration::from_nanos((number as f64 * interval_ns) as u64);
         if self.end.is_some_and(|end| due >= end) {
             return None;
         }
         if due <= now {
-            return Some((number, due));
+            return Some(ScheduledOperation { number, due });
         }
         sleep_until(due).await;
-        Some((number, Instant::now().min(due + TIMER_TOLERANCE)))
+        Some(ScheduledOperation { number, due: Instant::now().min(due + TIMER_TOLERANCE) })
     }
 }

@@ -26,7 +26,7 @@ pub struct Latency {
 
 impl Latency {
     pub(crate) fn from_histogram(histogram: &LatencyHistogram) -> Latency {
-        let quantile_ms = |share| histogram.value_at_quantile(share) as f64 / 1000.0;
+        let quantile_ms = |quantile| histogram.value_at_quantile(quantile) as f64 / 1000.0;
         Latency {
             p50_ms: quantile_ms(0.5),
             p95_ms: quantile_ms(0.95),

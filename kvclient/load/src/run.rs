@@ -3,13 +3,13 @@
 //! A few threads run many clients each, because the generator often shares CPUs with the servers.
 
 use crate::history::History;
-use crate::pace::Schedule;
+use crate::pace::{Schedule, ScheduledOperation};
 use crate::plan::{Length, Plan};
 use crate::report::{Report, Slice};
 use crate::store::{Client, OperationError, Store};
 use crate::tally::{OutageTracker, Tally};
 use crate::work::{CallGenerator, Kind, Workload};
-use raftlab_types::KvOutcome;
+use raftlab_types::{KvOutcome, Op};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
@@ -178,7 +178,7 @@ impl Workers {
 /// One thread's results for one second.
 struct ThreadReport {
     /// The zero-based index of the second.
-    number: u32,
+    second_index: u32,
     /// The duration of that interval.
     length: Duration,
     tally: Tally,
@@ -202,8 +202,8 @@ struct Results {
 
 impl Results {
     /// Adds the second with this zero-based index, and passes it to `progress`.
-    fn add(&mut self, number: u32, second: PendingSecond, progress: &mut impl FnMut(&Slice)) {
-        let from = REPORT_INTERVAL * number;
+    fn add(&mut self, second_index: u32, second: PendingSecond, progress: &mut impl FnMut(&Slice)) {
+        let from = REPORT_INTERVAL * second_index;
         let slice = Slice::new(from.as_secs_f64(), second.length.as_secs_f64(), &second.tally);
         progress(&slice);
         self.slices.push(slice);
@@ -219,21 +219,21 @@ fn collect_results(
 ) -> Results {
     let mut results = Results::default();
     let mut pending: BTreeMap<u32, PendingSecond> = BTreeMap::new();
-    for ThreadReport { number, length, tally } in reports {
-        let mut second = pending.remove(&number).unwrap_or_default();
+    for ThreadReport { second_index, length, tally } in reports {
+        let mut second = pending.remove(&second_index).unwrap_or_default();
         second.thread_count += 1;
         second.length = second.length.max(length);
         second.tally.add(tally);
         if second.thread_count == threads {
-            results.add(number, second, progress);
+            results.add(second_index, second, progress);
         } else {
-            pending.insert(number, second);
+            pending.insert(second_index, second);
         }
     }
 
     // Some threads finish earlier than others, so the last seconds may lack their reports.
-    for (number, second) in pending {
-        results.add(number, second, progress);
+    for (second_index, second) in pending {
+        results.add(second_index, second, progress);
     }
     results
 }
@@ -241,13 +241,13 @@ fn collect_results(
 /// Runs the clients of one thread.
 async fn run_thread<S: Store>(
     store: S,
-    numbers: Range<usize>,
+    client_indexes: Range<usize>,
     ready: mpsc::Sender<anyhow::Result<()>>,
     started: oneshot::Receiver<Arc<Shared>>,
     report_sender: mpsc::Sender<ThreadReport>,
 ) {
     // Connect, and wait for the start. The run starts only if every thread has connected.
-    let (clients, result) = match store.connect(numbers.clone()).await {
+    let (clients, result) = match store.connect(client_indexes.clone()).await {
         Ok(clients) => (clients, Ok(())),
         Err(error) => (Vec::new(), Err(error)),
     };
@@ -255,36 +255,36 @@ async fn run_thread<S: Store>(
     let Ok(shared) = started.await else { return };
 
     let tally = Rc::new(RefCell::new(Tally::default()));
-    let mut workers = JoinSet::new();
-    for (number, client) in numbers.zip(clients) {
-        workers.spawn_local(run_client(client, number, shared.clone(), tally.clone()));
+    let mut client_tasks = JoinSet::new();
+    for (index, client) in client_indexes.zip(clients) {
+        client_tasks.spawn_local(run_client(client, index, shared.clone(), tally.clone()));
     }
 
     // Report once a second until all clients have finished, and then once more.
-    let mut number = 0;
-    let mut since = shared.measurement_start;
-    let mut send_report = |number: u32| {
-        let length = since.elapsed();
-        since += length;
+    let mut second_index = 0;
+    let mut interval_start = shared.measurement_start;
+    let mut send_report = |second_index: u32| {
+        let length = interval_start.elapsed();
+        interval_start += length;
         // The receiver exists until all threads have finished.
-        let _ = report_sender.send(ThreadReport { number, length, tally: tally.take() });
+        let _ = report_sender.send(ThreadReport { second_index, length, tally: tally.take() });
     };
     loop {
-        let interval_end = shared.measurement_start + REPORT_INTERVAL * (number + 1);
+        let interval_end = shared.measurement_start + REPORT_INTERVAL * (second_index + 1);
         tokio::select! {
             // Operations that finish shortly after the run ends are counted in its last second.
             () = sleep_until(interval_end), if !shared.schedule.is_near_end(interval_end) => {
-                send_report(number);
-                number += 1;
+                send_report(second_index);
+                second_index += 1;
             }
-            ended = workers.join_next() => match ended {
+            ended = client_tasks.join_next() => match ended {
                 Some(Ok(())) => {}
                 Some(Err(panicked)) => std::panic::resume_unwind(panicked.into_panic()),
                 None => break,
             },
         }
     }
-    send_report(number);
+    send_report(second_index);
 }
 
 impl Shared {
@@ -340,19 +340,21 @@ impl Shared {
 /// Runs all of one client's operations.
 async fn run_client(
     mut client: impl Client,
-    number: usize,
+    client_index: usize,
     shared: Arc<Shared>,
     tally: Rc<RefCell<Tally>>,
 ) {
-    let mut calls = CallGenerator::new(&shared.workload, number);
-    let name = u32::try_from(number + 1).unwrap_or(u32::MAX);
-    let mut count = 0;
-    while let Some((index, due)) = shared.schedule.next().await {
-        let call = calls.next(index);
+    let mut calls = CallGenerator::new(&shared.workload, client_index);
+    // In the history, clients and their operations are numbered from 1.
+    let client_id = u32::try_from(client_index + 1).unwrap_or(u32::MAX);
+    let mut op_id = 0;
+    while let Some(ScheduledOperation { number, due }) = shared.schedule.next().await {
+        let call = calls.next(number);
         let kind = Kind::from_call(&call);
-        count += 1;
+        op_id += 1;
+        let op = Op { client_id, op_id };
         if let Some(history) = &shared.history {
-            history.invoke(name, count, &call, shared.start.elapsed());
+            history.invoke(op, &call, shared.start.elapsed());
         }
 
         // Run the operation. Keep a copy only if the generator needs to learn from its outcome.
@@ -369,7 +371,7 @@ async fn run_client(
             let outcome = result.unwrap_or_else(|error| {
                 if error.unknown { KvOutcome::Unknown {} } else { KvOutcome::Failed {} }
             });
-            history.complete(name, count, outcome, end - shared.start);
+            history.complete(op, outcome, end - shared.start);
         }
 
         if failed {

@@ -45,11 +45,13 @@ impl Tally {
     }
 
     pub(crate) fn add(&mut self, other: Tally) {
-        for (kind, times) in other.latencies {
+        for (kind, latencies) in other.latencies {
             match self.latencies.get_mut(&kind) {
                 // Both histograms have the same precision and resize automatically.
-                Some(histogram) => histogram.add(times).expect("resizable histograms can be added"),
-                None => _ = self.latencies.insert(kind, times),
+                Some(histogram) => {
+                    histogram.add(latencies).expect("resizable histograms can be added")
+                }
+                None => _ = self.latencies.insert(kind, latencies),
             }
         }
         self.not_swapped += other.not_swapped;
@@ -61,8 +63,8 @@ impl Tally {
     /// Returns the combined latencies of all operation kinds.
     pub(crate) fn all_latencies(&self) -> LatencyHistogram {
         let mut histogram = new_histogram();
-        for times in self.latencies.values() {
-            histogram.add(times).expect("resizable histograms can be added");
+        for latencies in self.latencies.values() {
+            histogram.add(latencies).expect("resizable histograms can be added");
         }
         histogram
     }
@@ -91,16 +93,16 @@ pub(crate) struct OutageTracker {
 }
 
 impl OutageTracker {
-    /// Starts the measurement period.
-    pub(crate) fn begin(&self, at: Duration) {
-        self.last_success_ns.store(nanos(at), Ordering::Relaxed);
+    /// Starts the measurement period, `elapsed` after the start of the run.
+    pub(crate) fn begin(&self, elapsed: Duration) {
+        self.last_success_ns.store(nanos(elapsed), Ordering::Relaxed);
     }
 
-    /// Records a success or the end of the run.
-    pub(crate) fn end_gap(&self, at: Duration) {
-        let at = nanos(at);
-        let last = self.last_success_ns.fetch_max(at, Ordering::Relaxed);
-        let length_ns = at.saturating_sub(last);
+    /// Records a success or the end of the run, `elapsed` after its start.
+    pub(crate) fn end_gap(&self, elapsed: Duration) {
+        let end_ns = nanos(elapsed);
+        let start_ns = self.last_success_ns.fetch_max(end_ns, Ordering::Relaxed);
+        let length_ns = end_ns.saturating_sub(start_ns);
         if length_ns <= self.longest_ns.load(Ordering::Relaxed) {
             return;
         }
@@ -109,7 +111,7 @@ impl OutageTracker {
         let length = Duration::from_nanos(length_ns);
         let mut longest = self.longest.lock().unwrap_or_else(PoisonError::into_inner);
         if length > longest.length {
-            *longest = Outage { start: Duration::from_nanos(last), length };
+            *longest = Outage { start: Duration::from_nanos(start_ns), length };
             self.longest_ns.store(length_ns, Ordering::Relaxed);
         }
     }

@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+/// On average, one in this many appends is replaced with a put.
+const APPENDS_PER_PUT: i32 = 64;
+
 /// A kind of operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -55,17 +58,19 @@ impl Kind {
 
 /// The weight of each kind of operation: `put=1,get=3`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mix(BTreeMap<Kind, u32>);
+pub struct Mix {
+    weights: BTreeMap<Kind, u32>,
+}
 
 impl Mix {
     /// Returns a mix with a single kind of operation.
     pub fn only(kind: Kind) -> Mix {
-        Mix(BTreeMap::from([(kind, 1)]))
+        Mix { weights: BTreeMap::from([(kind, 1)]) }
     }
 
     fn sample(&self, random: &mut Pcg64Mcg) -> Kind {
-        let mut remaining = random.random_range(0..self.0.values().sum());
-        for (kind, weight) in &self.0 {
+        let mut remaining = random.random_range(0..self.weights.values().sum());
+        for (kind, weight) in &self.weights {
             match remaining.checked_sub(*weight) {
                 Some(rest) => remaining = rest,
                 None => return *kind,
@@ -78,7 +83,7 @@ impl Mix {
 impl Default for Mix {
     /// An equal mix of puts and gets.
     fn default() -> Self {
-        Mix(BTreeMap::from([(Kind::Get, 1), (Kind::Put, 1)]))
+        Mix { weights: BTreeMap::from([(Kind::Get, 1), (Kind::Put, 1)]) }
     }
 }
 
@@ -101,21 +106,22 @@ impl FromStr for Mix {
                      {name}=3"
                 )
             })?;
-            ensure!(weights.insert(kind, weight).is_none(), "duplicate operation `{name}`");
+            ensure!(!weights.contains_key(&kind), "duplicate operation `{name}`");
+            weights.insert(kind, weight);
         }
         weights.retain(|_, weight| *weight > 0);
         ensure!(
             !weights.is_empty(),
             "the mix contains no operations; specify at least one, for example put=1,get=3"
         );
-        Ok(Mix(weights))
+        Ok(Mix { weights })
     }
 }
 
 impl fmt::Display for Mix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts: Vec<String> =
-            self.0.iter().map(|(kind, weight)| format!("{}={weight}", kind.name())).collect();
+            self.weights.iter().map(|(kind, weight)| format!("{}={weight}", kind.name())).collect();
         f.write_str(&parts.join(","))
     }
 }
@@ -205,7 +211,7 @@ pub(crate) struct CallGenerator {
     /// The last known value of each key, if the mix needs it.
     last_values: Option<BTreeMap<u64, String>>,
     /// The key of the last operation.
-    key: u64,
+    last_key: u64,
 }
 
 impl CallGenerator {
@@ -213,13 +219,14 @@ impl CallGenerator {
         // Give each client its own seed. The multiplier, 2^64 divided by the golden ratio, spreads
         // consecutive numbers over all bits.
         let stream = (client as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let has_cas = work.mix.weights.contains_key(&Kind::Cas);
         CallGenerator {
             workload: work.clone(),
             client,
             count: 0,
             random: Pcg64Mcg::seed_from_u64(work.seed ^ stream),
-            last_values: work.mix.0.contains_key(&Kind::Cas).then(BTreeMap::new),
-            key: 0,
+            last_values: if has_cas { Some(BTreeMap::new()) } else { None },
+            last_key: 0,
         }
     }
 
@@ -227,18 +234,21 @@ impl CallGenerator {
     pub(crate) fn next(&mut self, number: u64) -> KvCall {
         self.count += 1;
         let kind = self.workload.mix.sample(&mut self.random);
-        self.key = self.workload.choice.sample(number, self.workload.keys, &mut self.random);
-        let key = format!("{}{}", self.workload.prefix, self.key);
+        self.last_key = self.workload.choice.sample(number, self.workload.keys, &mut self.random);
+        let key = format!("{}{}", self.workload.prefix, self.last_key);
         match kind {
             Kind::Get => KvCall::Get { key },
-            Kind::Append if self.random.random_range(0..64) > 0 => {
-                KvCall::Append { key, value: self.value() }
+            Kind::Append if self.random.random_range(0..APPENDS_PER_PUT) > 0 => {
+                KvCall::Append { key, value: self.unique_value() }
             }
-            Kind::Put | Kind::Append => KvCall::Put { key, value: self.value() },
+            Kind::Put | Kind::Append => KvCall::Put { key, value: self.unique_value() },
             Kind::Cas => {
-                let from =
-                    self.last_values.as_ref().and_then(|values| values.get(&self.key)).cloned();
-                KvCall::Cas { key, from: from.unwrap_or_default(), to: self.value() }
+                let from = self
+                    .last_values
+                    .as_ref()
+                    .and_then(|values| values.get(&self.last_key))
+                    .cloned();
+                KvCall::Cas { key, from: from.unwrap_or_default(), to: self.unique_value() }
             }
             Kind::Delete => KvCall::Delete { key },
         }
@@ -256,14 +266,15 @@ impl CallGenerator {
                 value
             }
             (KvCall::Cas { to, .. }, KvOutcome::Swapped { swapped: true }) => to,
+            // The key is deleted or its value is unknown. The next cas expects a missing key.
             _ => "",
         };
         if let Some(values) = &mut self.last_values {
-            values.insert(self.key, value.to_owned());
+            values.insert(self.last_key, value.to_owned());
         }
     }
 
-    fn value(&self) -> String {
+    fn unique_value(&self) -> String {
         let mut value = format!("{}.{}.", self.client, self.count);
         let padding = self.workload.value_bytes.saturating_sub(value.len());
         value.extend(std::iter::repeat_n('x', padding));

@@ -5,7 +5,7 @@
 use crate::tls::Anchor;
 use crate::tls::key::Key;
 use crate::tls::pem::{read_certificates, replace, to_pem};
-use crate::tls::verify::{Verifier, servers};
+use crate::tls::verify::{Verifier, server_names};
 use crate::tls::x509::{Names, is_issued_by, parse};
 use kv_store::auth::Secret;
 use rcgen::{
@@ -43,7 +43,11 @@ pub struct Authority {
 
 /// Returns the parameters for a certificate that is valid from the year before `year`, which allows
 /// for wrong clocks, until [`VALIDITY_YEARS`] after it.
-fn params(alt_names: Vec<String>, common_name: &str, year: i32) -> io::Result<CertificateParams> {
+fn certificate_params(
+    alt_names: Vec<String>,
+    common_name: &str,
+    year: i32,
+) -> io::Result<CertificateParams> {
     let mut params = CertificateParams::new(alt_names).map_err(io::Error::other)?;
     params.distinguished_name.push(DnType::CommonName, common_name);
     params.not_before = rcgen::date_time_ymd(year - 1, 1, 1);
@@ -70,7 +74,7 @@ impl Authority {
     }
 
     fn self_signed(key: Key, year: i32) -> io::Result<Authority> {
-        let mut params = params(Vec::new(), COMMON_NAME, year)?;
+        let mut params = certificate_params(Vec::new(), COMMON_NAME, year)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         Ok(Authority {
@@ -103,7 +107,7 @@ impl Authority {
     pub fn from_pem(certificate: &str, Secret(key): Secret<String>) -> Option<Authority> {
         let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).ok()?;
         let key = Key::parse(key).ok()?;
-        has_key(&certificate, &key).then_some(Authority { certificate, key })
+        if has_key(&certificate, &key) { Some(Authority { certificate, key }) } else { None }
     }
 
     /// Returns the certificate in PEM format.
@@ -114,7 +118,7 @@ impl Authority {
     /// Returns the key in PEM format, unless raftlab did not generate it. Such a key never leaves
     /// its machine.
     pub fn shareable_key(&self) -> Option<Secret<String>> {
-        self.is_generated().then(|| Secret(self.key.pem.clone()))
+        if self.is_generated() { Some(Secret(self.key.pem.clone())) } else { None }
     }
 
     /// Whether raftlab generated this CA.
@@ -166,7 +170,8 @@ impl Authority {
                 names.common_name
             ))
         };
-        // rustls accepts any trusted certificate as an issuer, but other clients do not.
+        // Check that the CA's certificate may sign: rustls accepts any trusted certificate as an
+        // issuer, but other clients do not. One without extensions has no way to say so.
         let authority = parse(&self.certificate)?;
         if !authority.is_ca() && !authority.extensions().is_empty() {
             return Err(issue_error("the CA's certificate may not sign others"));
@@ -182,8 +187,12 @@ impl Authority {
             UnixTime::since_unix_epoch(first_day.duration_since(UNIX_EPOCH).unwrap_or_default());
         let verifier = Verifier::new(std::slice::from_ref(&self.certificate))?;
         let chain = std::slice::from_ref(&certificate);
-        let problems =
-            verifier.find_problems(chain, &servers(&certificate), Path::new("ca.pem"), verified_at);
+        let problems = verifier.find_problems(
+            chain,
+            &server_names(&certificate),
+            Path::new("ca.pem"),
+            verified_at,
+        );
         match problems.first() {
             Some(problem) => Err(issue_error(problem)),
             None => Ok(to_pem(chain)),
@@ -192,7 +201,7 @@ impl Authority {
 
     fn sign(&self, names: &Names, key: &Key, year: i32) -> io::Result<CertificateDer<'static>> {
         let authority = parse(&self.certificate)?;
-        let mut params = params(names.alt_names.clone(), &names.common_name, year)?;
+        let mut params = certificate_params(names.alt_names.clone(), &names.common_name, year)?;
         // Servers connect to each other, so they need certificates for both roles.
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if names.is_server() {

@@ -14,6 +14,7 @@ use crate::tls::key::Key;
 use crate::tls::pem::{Replacement, read_certificates, replace, to_pem};
 use crate::tls::x509::{Names, common_name, expiry_times};
 use crate::tls::{ANY_SERVER, Anchor, Authority, Files, Tls, server_name};
+use kv_store::auth::Secret;
 use labrpc::private;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -76,9 +77,10 @@ pub fn make(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Path
     let mut created = Vec::new();
     if !ca.exists() {
         let authority = Authority::generate(year)?;
+        let Secret(key) = authority.shareable_key().unwrap_or_default();
         // Write the key first: the certificate is useless without it.
-        write_new(&ca_key, &authority.shareable_key().unwrap_or_default().0, true)?;
-        write_new(&ca, &authority.certificate_pem(), false)?;
+        write_new_key(&ca_key, &key)?;
+        write_new_certificate(&ca, &authority.certificate_pem())?;
         created.extend([ca, ca_key]);
     }
 
@@ -88,8 +90,8 @@ pub fn make(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Path
         let certificate = authority.issue(&holder.names(), &key, year)?;
         let certificate_path = holder.certificate_path(folder);
         let key_path = holder.key_path(folder);
-        write_new(&key_path, &key.pem, true)?;
-        if let Err(error) = write_new(&certificate_path, &certificate, false) {
+        write_new_key(&key_path, &key.pem)?;
+        if let Err(error) = write_new_certificate(&certificate_path, &certificate) {
             // Remove the key: without a certificate, it would block the next attempt.
             let _ = fs::remove_file(&key_path);
             return Err(error);
@@ -223,8 +225,9 @@ pub fn renew_authority(folder: &Path, year: i32) -> io::Result<()> {
 /// # Errors
 /// Returns an error if the file cannot be read.
 pub fn is_due(file: &Path, year: i32) -> io::Result<bool> {
-    let certificate = [read_certificates(file)?.remove(0)];
-    let expiry = expiry_times(&certificate, &certificate).map_err(io::Error::other)?.certificate;
+    // Only the first certificate's own expiry matters, so let it stand in for its CA.
+    let first = [read_certificates(file)?.remove(0)];
+    let expiry = expiry_times(&first, &first).map_err(io::Error::other)?.certificate;
     Ok(expiry < SystemTime::from(rcgen::date_time_ymd(year + VALIDITY_YEARS, 1, 1)))
 }
 
@@ -242,6 +245,14 @@ pub fn current_year() -> i32 {
     const SECONDS_PER_YEAR: u64 = 31_556_952;
     let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     1970 + i32::try_from(unix_time / SECONDS_PER_YEAR).unwrap_or_default()
+}
+
+fn write_new_key(path: &Path, pem: &str) -> io::Result<()> {
+    write_new(path, pem, true)
+}
+
+fn write_new_certificate(path: &Path, pem: &str) -> io::Result<()> {
+    write_new(path, pem, false)
 }
 
 /// Creates a file and syncs it. Only its owner can read a `secret` one.

@@ -5,7 +5,7 @@
 
 use crate::tls::plaintext::{Socket, open};
 use crate::tls::verify::{
-    Verifier, explain_tls_error, is_valid_for, provider, servers, wrong_authority_message,
+    Verifier, explain_tls_error, is_valid_for, provider, server_names, wrong_authority_message,
     wrong_server_message,
 };
 use crate::tls::x509::expiry_times;
@@ -220,11 +220,10 @@ impl Tls {
     /// Returns whether servers that trust the same CAs would accept the certificate now.
     pub fn is_valid(&self) -> bool {
         let Config { chain, verifier, .. } = &*self.config();
-        chain.first().is_some_and(|first| {
-            verifier
-                .find_problems(chain, &servers(first), &self.inner.files.authority, UnixTime::now())
-                .is_empty()
-        })
+        let Some(certificate) = chain.first() else { return false };
+        let authority = &self.inner.files.authority;
+        let names = server_names(certificate);
+        verifier.find_problems(chain, &names, authority, UnixTime::now()).is_empty()
     }
 
     /// Returns the public key of the current certificate, if there is one.
@@ -281,7 +280,7 @@ impl Tls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        self.accept_with(socket, AcceptOptions::default()).await.and_then(with_certificate)
+        self.accept_with(socket, AcceptOptions::default()).await.and_then(require_certificate)
     }
 
     /// Like [`accept`](Tls::accept), for HTTP/2 and HTTP/1.1.
@@ -296,7 +295,7 @@ impl Tls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let options = AcceptOptions { http2: true, optional_certificate: false };
-        self.accept_with(socket, options).await.and_then(with_certificate)
+        self.accept_with(socket, options).await.and_then(require_certificate)
     }
 
     /// Like [`accept`](Tls::accept), with options.
@@ -318,12 +317,13 @@ impl Tls {
             .as_ref()
             .ok_or_else(|| io::Error::other("a server needs a certificate"))?;
         let stream = acceptors.get(options).accept(open(socket).await?).await?;
-        let certificate = PeerCertificate::of(stream.get_ref().1);
+        let (_, connection) = stream.get_ref();
+        let certificate = PeerCertificate::of(connection);
         Ok((stream, certificate))
     }
 }
 
-fn with_certificate<S>(
+fn require_certificate<S>(
     (stream, certificate): (S, Option<PeerCertificate>),
 ) -> io::Result<(S, PeerCertificate)> {
     let missing_error =
@@ -336,7 +336,7 @@ impl Config {
     /// its certificate for a reason that does not apply to the current certificate.
     fn check_replacement(&self, new: Config, files: &Files) -> Result<Config, TlsError> {
         let Some(certificate) = self.chain.first() else { return Ok(new) };
-        let servers = servers(certificate);
+        let servers = server_names(certificate);
         let find_problems = |config: &Config| {
             config.verifier.find_problems(
                 &config.chain,
@@ -360,16 +360,18 @@ fn checksums(files: &Files) -> [Option<u32>; 3] {
         .map(|path| std::fs::read(path).ok().map(|bytes| crc32fast::hash(&bytes)))
 }
 
-fn read<T>(
+/// Reads a PEM file with `parse`, and adds the path to its error.
+fn read_pem<T>(
     path: &Path,
-    read: impl FnOnce(&Path) -> Result<T, rustls::pki_types::pem::Error>,
+    parse: impl FnOnce(&Path) -> Result<T, rustls::pki_types::pem::Error>,
 ) -> Result<T, TlsError> {
-    read(path)
+    parse(path)
         .map_err(|error| TlsError::Unreadable { path: path.to_owned(), why: error.to_string() })
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let certificates: Vec<_> = read(path, |path| CertificateDer::pem_file_iter(path)?.collect())?;
+    let certificates: Vec<_> =
+        read_pem(path, |path| CertificateDer::pem_file_iter(path)?.collect())?;
     if certificates.is_empty() {
         let reason = "the file contains no certificate".to_owned();
         return Err(TlsError::Unreadable { path: path.to_owned(), why: reason });
@@ -411,7 +413,8 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
     let chain = certificates(&files.certificate)?;
     let expiry = expiry_times(&chain, &authorities)
         .map_err(|error| unusable_file(&files.certificate, error))?;
-    let key: PrivateKeyDer<'static> = read(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
+    let key: PrivateKeyDer<'static> =
+        read_pem(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
 
     // Present the same certificate as a client and as a server.
     let client_config = client_builder

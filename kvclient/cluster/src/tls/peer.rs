@@ -5,6 +5,8 @@ use crate::tls::endpoint::{CHECK_INTERVAL, Config};
 use crate::tls::verify::is_valid_for;
 use crate::tls::x509::{common_name, is_issued_by, parse, subject_alt_names};
 use crate::tls::{ANY_SERVER, Authority, Tls};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use rustls::CommonState;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use serde::{Deserialize, Serialize};
@@ -26,9 +28,11 @@ pub struct KeyId(String);
 impl KeyId {
     /// Returns the certificate's public key, or the whole certificate if it cannot be parsed.
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> KeyId {
-        let key = parse(certificate)
-            .map_or(&certificate[..], |parsed| parsed.tbs_certificate.subject_pki.raw);
-        KeyId(base64::Engine::encode(&base64::engine::general_purpose::STANDARD, key))
+        let key = match parse(certificate) {
+            Ok(parsed) => parsed.tbs_certificate.subject_pki.raw,
+            Err(_) => &certificate[..],
+        };
+        KeyId(STANDARD.encode(key))
     }
 }
 
@@ -105,7 +109,7 @@ impl Trust {
 
     /// Like [`ended`](Self::ended), with the given timer.
     pub async fn ended_with<F: Future>(mut self, sleep: fn(Duration) -> F) {
-        // Short connections end before the first check, which verifies the certificate again.
+        // Sleep before the first check, so that a short connection is not verified a second time.
         loop {
             sleep(CHECK_INTERVAL / 2).await;
             if !self.holds() {

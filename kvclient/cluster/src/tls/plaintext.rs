@@ -25,31 +25,32 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Inspects the first byte of a connection, and returns a socket that yields that byte again. A
 /// plain HTTP request gets an explanatory response instead, because people often send one by hand.
 pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Socket<S>> {
-    let (mut from, mut to) = split(socket);
-    let mut first = vec![0];
-    from.read_exact(&mut first).await?;
+    let (mut reader, mut writer) = split(socket);
+    let mut first_byte = vec![0];
+    reader.read_exact(&mut first_byte).await?;
 
     // An HTTP request starts with its method, such as `GET`.
-    if first[0].is_ascii_uppercase() {
-        to.write_all(tls_required_response().as_bytes()).await?;
-        to.shutdown().await?;
-        // Closing a socket with unread data can discard the response, and a request may arrive in
-        // several pieces.
-        let rest = async { while from.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {} };
-        let _ = timeout(DRAIN_TIMEOUT, rest).await;
+    if first_byte[0].is_ascii_uppercase() {
+        writer.write_all(tls_required_response().as_bytes()).await?;
+        writer.shutdown().await?;
+        // Read the rest of the request, because closing a socket with unread data can discard the
+        // response.
+        let drain =
+            async { while reader.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {} };
+        let _ = timeout(DRAIN_TIMEOUT, drain).await;
         return Err(rejection_error(
             "rejected an HTTP request without TLS. Clients must use https:// and a certificate",
         ));
     }
 
     // Any other plaintext client is passed on, and gets an alert from the TLS handshake.
-    if first[0] != TLS_HANDSHAKE_BYTE {
+    if first_byte[0] != TLS_HANDSHAKE_BYTE {
         warn_limited(
             "rejected a connection without TLS: this server requires it. Enable TLS on all servers \
              and clients, or on none",
         );
     }
-    Ok(join(Cursor::new(first).chain(from), to))
+    Ok(join(Cursor::new(first_byte).chain(reader), writer))
 }
 
 fn rejection_error(reason: &'static str) -> io::Error {
@@ -82,7 +83,7 @@ pub(crate) fn should_log(message: &'static str) -> bool {
         static LAST_LOGGED: RefCell<BTreeMap<&'static str, Instant>> = const { RefCell::new(BTreeMap::new()) };
     }
     LAST_LOGGED.with_borrow_mut(|last_logged| {
-        let is_due = last_logged.get(message).is_none_or(|at| at.elapsed() >= LOG_INTERVAL);
+        let is_due = last_logged.get(message).is_none_or(|time| time.elapsed() >= LOG_INTERVAL);
         if is_due {
             last_logged.insert(message, Instant::now());
         }

@@ -11,6 +11,7 @@ use crate::tls::certificates::current_year;
 use crate::tls::pem::{Replacement, read_certificates, replace, to_pem};
 use crate::tls::x509::{Names, is_issued_by};
 use crate::tls::{Authority, Files};
+use kv_store::auth::Secret;
 use raftlab_types::Server;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -113,8 +114,12 @@ impl IssuerFiles {
         if !self.authority()?.is_generated() {
             return Err(io::Error::other("raftlab did not generate its CA"));
         }
-        let paths = [&self.files.authority, &self.files.certificate, &self.authority_key];
-        paths.into_iter().try_for_each(|path| Replacement::prepare(path, "").map(drop))
+
+        // Prepare an empty replacement for each file, and discard it.
+        for path in [&self.files.authority, &self.files.certificate, &self.authority_key] {
+            Replacement::prepare(path, "")?;
+        }
+        Ok(())
     }
 
     /// Brings the files to this step of a rotation to `new_authority`. Earlier steps that are
@@ -143,10 +148,10 @@ impl IssuerFiles {
             replace(&self.files.authority, &both)?;
         }
 
-        let key = new_authority
+        let Secret(key) = new_authority
             .shareable_key()
             .ok_or_else(|| io::Error::other("raftlab did not generate the new CA"))?;
-        replace(&self.authority_key, &key.0)
+        replace(&self.authority_key, &key)
     }
 
     /// Replaces the certificates of the server and of the default clients.

@@ -64,15 +64,23 @@ impl Verifier {
     ) -> BTreeSet<String> {
         let leaf = &chain[0];
         let intermediates = &chain[1..];
-        let server_errors = servers.iter().filter_map(|name| {
-            let name = ServerName::try_from(name.as_str()).ok()?;
-            self.server_verifier.verify_server_cert(leaf, intermediates, &name, &[], now).err()
-        });
-        let client_error = self.client_verifier.verify_client_cert(leaf, intermediates, now).err();
-        server_errors
-            .chain(client_error)
-            .map(|error| describe_error(leaf, error, authority))
-            .collect()
+        let mut problems = BTreeSet::new();
+
+        // Verify the certificate as a server's, once for each name.
+        for name in servers {
+            if let Ok(name) = ServerName::try_from(name.as_str())
+                && let Err(error) =
+                    self.server_verifier.verify_server_cert(leaf, intermediates, &name, &[], now)
+            {
+                problems.insert(describe_error(leaf, error, authority));
+            }
+        }
+
+        // Verify it as a client's.
+        if let Err(error) = self.client_verifier.verify_client_cert(leaf, intermediates, now) {
+            problems.insert(describe_error(leaf, error, authority));
+        }
+        problems
     }
 }
 
@@ -84,14 +92,15 @@ pub(crate) fn is_valid_for(certificate: &CertificateDer<'_>, name: &str) -> bool
 }
 
 /// Returns the server names in a certificate; empty for a client certificate.
-pub(crate) fn servers(certificate: &CertificateDer<'_>) -> BTreeSet<String> {
-    let is_any_server = |name: &String| name.ends_with(ANY_SERVER) && !name.starts_with('*');
-    subject_alt_names(certificate).into_iter().filter(is_any_server).collect()
+pub(crate) fn server_names(certificate: &CertificateDer<'_>) -> BTreeSet<String> {
+    let is_server_name = |name: &String| name.ends_with(ANY_SERVER) && !name.starts_with('*');
+    subject_alt_names(certificate).into_iter().filter(is_server_name).collect()
 }
 
 /// Returns the error message for a certificate that was not issued for this server.
 pub(crate) fn wrong_server_message(certificate: &CertificateDer<'_>, name: &str) -> String {
     let server = name.strip_suffix(ANY_SERVER).map_or(name, |server| server.trim_end_matches('.'));
+    // If `name` is the one that all servers share, use s1 as an example.
     let server = if server.is_empty() { "s1" } else { server };
     let names = subject_alt_names(certificate);
     let names = if names.is_empty() { "no names".to_owned() } else { names.join(", ") };

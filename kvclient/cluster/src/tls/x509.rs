@@ -57,7 +57,8 @@ impl Names {
 }
 
 pub(crate) fn parse<'a>(certificate: &'a CertificateDer<'_>) -> io::Result<X509Certificate<'a>> {
-    Ok(X509Certificate::from_der(certificate).map_err(io::Error::other)?.1)
+    let (_, parsed) = X509Certificate::from_der(certificate).map_err(io::Error::other)?;
+    Ok(parsed)
 }
 
 /// Whether a certificate was signed with the key of `authority`.
@@ -73,7 +74,7 @@ pub(crate) fn is_issued_by(
 
 /// Returns the common name of a certificate's subject; empty if it has none.
 pub(crate) fn common_name(certificate: &CertificateDer<'_>) -> String {
-    let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return String::new() };
+    let Ok(certificate) = parse(certificate) else { return String::new() };
     // Like etcd, use the last one.
     let name = certificate.subject().iter_common_name().last();
     name.and_then(|name| name.as_str().ok()).unwrap_or_default().to_owned()
@@ -81,26 +82,35 @@ pub(crate) fn common_name(certificate: &CertificateDer<'_>) -> String {
 
 /// Returns the host names and IP addresses in a certificate.
 pub(crate) fn subject_alt_names(certificate: &CertificateDer<'_>) -> Vec<String> {
-    let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return Vec::new() };
+    let Ok(certificate) = parse(certificate) else { return Vec::new() };
     let Ok(Some(names)) = certificate.subject_alternative_name() else { return Vec::new() };
-    let name = |name: &GeneralName<'_>| match name {
-        GeneralName::DNSName(name) => Some((*name).to_owned()),
+    names.value.general_names.iter().filter_map(host_to_string).collect()
+}
+
+/// Formats a host name or an IP address. Returns `None` for any other kind of name.
+fn host_to_string(name: &GeneralName<'_>) -> Option<String> {
+    match *name {
+        GeneralName::DNSName(host) => Some(host.to_owned()),
         GeneralName::IPAddress(bytes) => {
-            match (<[u8; 4]>::try_from(*bytes), <[u8; 16]>::try_from(*bytes)) {
-                (Ok(v4), _) => Some(Ipv4Addr::from(v4).to_string()),
-                (_, Ok(v6)) => Some(Ipv6Addr::from(v6).to_string()),
-                _ => None,
+            if let Ok(v4) = <[u8; 4]>::try_from(bytes) {
+                return Some(Ipv4Addr::from(v4).to_string());
             }
+            let v6 = <[u8; 16]>::try_from(bytes).ok()?;
+            Some(Ipv6Addr::from(v6).to_string())
         }
         _ => None,
-    };
-    names.value.general_names.iter().filter_map(name).collect()
+    }
 }
 
 fn parse_all<'a>(
     certificates: &'a [CertificateDer<'_>],
 ) -> Result<Vec<X509Certificate<'a>>, x509_parser::error::X509Error> {
-    certificates.iter().map(|certificate| Ok(X509Certificate::from_der(certificate)?.1)).collect()
+    let mut all = Vec::new();
+    for certificate in certificates {
+        let (_, parsed) = X509Certificate::from_der(certificate)?;
+        all.push(parsed);
+    }
+    Ok(all)
 }
 
 fn expiry_time(certificate: &X509Certificate<'_>) -> SystemTime {

@@ -107,8 +107,8 @@ fn send_batches<T>(
 
     // Send the last batch, and then the error if reading has failed.
     let PendingBatch { texts, binary, bytes } = pending;
-    if bytes > 0 && sender.blocking_send(Ok(make_batch(texts, binary))).is_err() {
-        return;
+    if bytes > 0 {
+        let Ok(()) = sender.blocking_send(Ok(make_batch(texts, binary))) else { return };
     }
     if let Some(reason) = error {
         // This fails only if the receiver has been dropped.

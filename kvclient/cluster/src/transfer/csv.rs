@@ -123,12 +123,12 @@ pub(crate) fn read<E>(
         read_first_row(&mut input, delimiter)?;
 
     // A header or a `sep=` line proves that the file is CSV.
-    let names = parse_row(&first_row, delimiter);
-    let header_columns = parse_header(&names);
+    let first_cells = parse_row(&first_row, delimiter);
+    let header_columns = parse_header(&first_cells);
     let is_certain = header_columns.is_some() || has_delimiter_line;
     // With `key, value`, the space is part of the delimiter.
     let has_leading_spaces =
-        header_columns.is_some() && names.iter().skip(1).all(|name| name.starts_with(b" "));
+        header_columns.is_some() && first_cells.iter().skip(1).all(|cell| cell.starts_with(b" "));
 
     // Parse from the first row again, and check the quotes on the way.
     let mut text = QuoteChecker::new(Cursor::new(first_row).chain(input), delimiter, first_line);
@@ -150,8 +150,9 @@ pub(crate) fn read<E>(
             continue;
         }
 
-        let columns = key_value_columns(&row, header_columns, used_columns(&names), delimiter)
-            .map_err(|error| invalid(line, &error.to_string()))?;
+        let columns =
+            key_value_columns(&row, header_columns, used_columns(&first_cells), delimiter)
+                .map_err(|error| invalid(line, &error.to_string()))?;
         let key = cell_text(&row, columns.key, has_leading_spaces);
         let value = cell_text(&row, columns.value, has_leading_spaces);
         let (Some(key), Some(value)) = (key, value) else {
@@ -160,7 +161,8 @@ pub(crate) fn read<E>(
         if !is_certain && !evidence.accepts_key(&key) {
             return Err(invalid(line, MAYBE_NOT_CSV_MESSAGE));
         }
-        let entry = Entry::read(key, value).map_err(|error| invalid(line, &error.to_string()))?;
+        let entry =
+            Entry::from_file(key, value).map_err(|error| invalid(line, &error.to_string()))?;
         on_entry(entry)?;
     }
     Ok(())

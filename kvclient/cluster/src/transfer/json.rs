@@ -14,7 +14,7 @@
 //! Invariant: only the current entry, and entries whose interpretation is still ambiguous, are kept
 //! in memory.
 
-use crate::transfer::keys_only::KeysOnlyGuard;
+use crate::transfer::keys_only::{KeysOnlyGuard, ValueField};
 use crate::transfer::limit::LimitedJson;
 use crate::transfer::{AnyEntry, Entry, EntryError, NotText, ReadError};
 use base64::Engine;
@@ -72,22 +72,22 @@ pub(crate) fn read<E>(
 ) -> Result<(), ReadError<E>> {
     // Serde's errors cannot carry the callback's error, so it is kept here while the parser stops.
     let mut stopped = None;
-    let mut keys = KeysOnlyGuard::new(allow_binary);
-    let mut on_entry = |entry: AnyEntry, has_value: bool| {
+    let mut guard = KeysOnlyGuard::new(allow_binary);
+    let mut check_and_forward = |entry: AnyEntry, value_field: ValueField| {
         let entry = if allow_binary { entry } else { AnyEntry::Text(entry.into_text()?) };
-        keys.forward(entry, has_value, &mut on_entry).map_err(|error| {
+        guard.forward(entry, value_field, &mut on_entry).map_err(|error| {
             stopped = Some(error);
             ImportError::Stopped
         })
     };
     let size = &Cell::new(0);
     let mut entries =
-        EntryReceiver { on_entry: &mut on_entry, flat: FlatObjectState::Possible, size };
-    let read = read_all(LimitedJson::new(input, size), &mut entries);
-    match (stopped, read) {
+        EntryReceiver { on_entry: &mut check_and_forward, flat: FlatObjectState::Possible, size };
+    let result = read_all(LimitedJson::new(input, size), &mut entries);
+    match (stopped, result) {
         (Some(error), _) => Err(error),
         (None, Err(error)) => Err(ReadError::Invalid(error.to_string())),
-        (None, Ok(())) => keys.end().map_err(|error| ReadError::Invalid(error.to_string())),
+        (None, Ok(())) => guard.end().map_err(|error| ReadError::Invalid(error.to_string())),
     }
 }
 
@@ -112,7 +112,7 @@ fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Re
 /// The receiver of the entries.
 struct EntryReceiver<'a> {
     /// Receives an entry, and whether its value was present.
-    on_entry: &'a mut dyn FnMut(AnyEntry, bool) -> Result<(), ImportError>,
+    on_entry: &'a mut dyn FnMut(AnyEntry, ValueField) -> Result<(), ImportError>,
     flat: FlatObjectState,
     /// The size of what has been read since the last entry.
     size: &'a Cell<usize>,
@@ -132,12 +132,12 @@ enum FlatObjectState {
 }
 
 impl EntryReceiver<'_> {
-    fn add(&mut self, entry: AnyEntry, has_value: bool) -> Result<(), ImportError> {
+    fn add(&mut self, entry: AnyEntry, value_field: ValueField) -> Result<(), ImportError> {
         if entry.has_no_key() {
             return Err(EntryError::NoKey.into());
         }
         self.size.set(0);
-        (self.on_entry)(entry, has_value)
+        (self.on_entry)(entry, value_field)
     }
 
     /// Adds a key of a flat object.
@@ -160,7 +160,9 @@ impl EntryReceiver<'_> {
     /// Flushes the buffered entries.
     fn flush(&mut self) -> Result<(), ImportError> {
         let FlatObjectState::Likely { buffered, .. } = &mut self.flat else { return Ok(()) };
-        std::mem::take(buffered).into_iter().try_for_each(|entry| self.add(entry, true))
+        std::mem::take(buffered)
+            .into_iter()
+            .try_for_each(|entry| self.add(entry, ValueField::Present))
     }
 }
 
@@ -207,8 +209,9 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
         f.write_str(EXPECTED_SHAPES)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        while entries
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+        // Each item passes its entries to the receiver as it is parsed.
+        while items
             .next_element_seed(ItemSeed { entries: self.entries, is_top_level: false })?
             .is_some()
         {}
@@ -272,17 +275,23 @@ impl Fields {
         map: &mut A,
         entries: &mut EntryReceiver<'_>,
     ) -> Result<FieldContent, A::Error> {
-        self.has_duplicates |= match name {
+        let is_repeated = match name {
             "key" | "keyBase64" | "Key" => self.key.is_some(),
             "value" | "valueBase64" | "Value" => self.value.is_some(),
             _ => false,
         };
+        if is_repeated {
+            self.has_duplicates = true;
+        }
 
         let text = match name {
             // The fields of an export.
             "keys" => {
                 let text = map.next_value_seed(KeysSeed { entries })?;
-                self.is_export |= text.is_none();
+                // A string would be the value of a user's key named `keys`.
+                if text.is_none() {
+                    self.is_export = true;
+                }
                 text
             }
             "kvs" => {
@@ -360,24 +369,25 @@ impl Fields {
         match (self.producer, self.value) {
             (Producer::Other, Some(Some(value))) => {
                 if !self.is_key_encoded && !self.is_value_encoded {
-                    return entries.add(AnyEntry::Text(Entry { key, value }), true);
+                    return entries.add(AnyEntry::Text(Entry { key, value }), ValueField::Present);
                 }
                 let key = field_bytes(key, self.is_key_encoded)?;
                 let value = field_bytes(value, self.is_value_encoded)?;
-                entries.add(AnyEntry::from_export(key, value), true)
+                entries.add(AnyEntry::from_export(key, value), ValueField::Present)
             }
             (Producer::Consul, Some(value)) => {
                 let value =
                     decode_base64(&value.unwrap_or_default(), || format!("the value of {key:?}"))?;
-                entries.add(AnyEntry::from_export(key.into_bytes(), value), true)
+                entries.add(AnyEntry::from_export(key.into_bytes(), value), ValueField::Present)
             }
             (Producer::Etcd, value) => {
-                let bytes = decode_base64(&key, || format!("the key {key:?}"))?;
-                let has_value = value.is_some();
+                let key_bytes = decode_base64(&key, || format!("the key {key:?}"))?;
+                let value_field =
+                    if value.is_some() { ValueField::Present } else { ValueField::Missing };
                 let value = decode_base64(&value.flatten().unwrap_or_default(), || {
                     format!("the value of {key:?}")
                 })?;
-                entries.add(AnyEntry::from_export(bytes, value), has_value)
+                entries.add(AnyEntry::from_export(key_bytes, value), value_field)
             }
             _ => Err(ImportError::Shape),
         }
@@ -416,8 +426,12 @@ impl EntryReceiver<'_> {
 /// Whether the fields of an object include `key` and `value`, or one of them and a misspelling of
 /// the other.
 fn resembles_entry(fields: &[AnyEntry]) -> bool {
-    (has_field(fields, "key", 0) && has_field(fields, "value", 2))
-        || (has_field(fields, "key", 1) && has_field(fields, "value", 0))
+    const EXACT: usize = 0;
+    const MAX_KEY_TYPOS: usize = 1;
+    const MAX_VALUE_TYPOS: usize = 2;
+
+    (has_field(fields, "key", EXACT) && has_field(fields, "value", MAX_VALUE_TYPOS))
+        || (has_field(fields, "key", MAX_KEY_TYPOS) && has_field(fields, "value", EXACT))
 }
 
 /// Whether a field has this name, ignoring case and up to `max_typos` mistakes.
@@ -475,7 +489,7 @@ impl<'de> Visitor<'de> for KeysSeed<'_, '_> {
         while let Some(key) = keys.next_key::<String>()? {
             let value = keys.next_value_seed(StringSeed::new("a value"))?.unwrap_or_default();
             self.entries
-                .add(AnyEntry::Text(Entry { key, value }), true)
+                .add(AnyEntry::Text(Entry { key, value }), ValueField::Present)
                 .map_err(de::Error::custom)?;
         }
         Ok(None)

@@ -6,6 +6,13 @@ use crate::transfer::{AnyEntry, ReadError};
 /// Enough for about 200,000 keys.
 const MAX_BUFFERED_BYTES: usize = 16 << 20;
 
+/// Whether the file gives a value for an entry.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ValueField {
+    Present,
+    Missing,
+}
+
 /// Buffers valueless entries until an entry with a value is seen.
 pub(crate) struct KeysOnlyGuard {
     buffered: Vec<AnyEntry>,
@@ -25,10 +32,12 @@ impl KeysOnlyGuard {
     pub(crate) fn forward<E>(
         &mut self,
         entry: AnyEntry,
-        has_value: bool,
+        value_field: ValueField,
         on_entry: &mut impl FnMut(AnyEntry) -> Result<(), E>,
     ) -> Result<(), ReadError<E>> {
-        self.has_values |= has_value;
+        if value_field == ValueField::Present {
+            self.has_values = true;
+        }
         if !self.has_values {
             self.bytes += entry.size();
             if self.bytes > MAX_BUFFERED_BYTES {
@@ -37,8 +46,11 @@ impl KeysOnlyGuard {
             self.buffered.push(entry);
             return Ok(());
         }
-        let mut entries = std::mem::take(&mut self.buffered).into_iter().chain([entry]);
-        entries.try_for_each(on_entry).map_err(ReadError::Stopped)
+
+        for earlier in std::mem::take(&mut self.buffered) {
+            on_entry(earlier).map_err(ReadError::Stopped)?;
+        }
+        on_entry(entry).map_err(ReadError::Stopped)
     }
 
     /// Returns an error if no entry had a value.

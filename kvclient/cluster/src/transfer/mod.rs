@@ -28,7 +28,7 @@ pub use export::Export;
 pub use skipped_keys::SkippedKeys;
 
 use crate::transfer::csv::FormatEvidence;
-use crate::transfer::keys_only::KeysOnlyGuard;
+use crate::transfer::keys_only::{KeysOnlyGuard, ValueField};
 use labrpc::schema::text::Text;
 use std::io::{BufRead, Read};
 
@@ -60,7 +60,7 @@ impl Entry {
     }
 
     /// Creates an entry from a file, where the value may be empty.
-    fn read(key: String, value: String) -> Result<Entry, EntryError> {
+    fn from_file(key: String, value: String) -> Result<Entry, EntryError> {
         if key.is_empty() { Err(EntryError::NoKey) } else { Ok(Entry { key, value }) }
     }
 }
@@ -80,7 +80,7 @@ impl AnyEntry {
     fn from_export(key: Vec<u8>, value: Vec<u8>) -> AnyEntry {
         match (String::from_utf8(key), String::from_utf8(value)) {
             (Ok(key), Ok(value)) if !value.is_empty() => AnyEntry::Text(Entry { key, value }),
-            (key, value) => AnyEntry::Other(bytes(key), bytes(value)),
+            (key, value) => AnyEntry::Other(into_bytes(key), into_bytes(value)),
         }
     }
 
@@ -93,11 +93,11 @@ impl AnyEntry {
 
     /// Returns the bytes of memory that the entry takes.
     fn size(&self) -> usize {
-        size_of::<AnyEntry>()
-            + match self {
-                AnyEntry::Text(Entry { key, value }) => key.len() + value.len(),
-                AnyEntry::Other(key, value) => key.len() + value.len(),
-            }
+        let heap_bytes = match self {
+            AnyEntry::Text(Entry { key, value }) => key.len() + value.len(),
+            AnyEntry::Other(key, value) => key.len() + value.len(),
+        };
+        size_of::<AnyEntry>() + heap_bytes
     }
 
     /// Converts the entry to text.
@@ -112,7 +112,8 @@ impl AnyEntry {
     }
 }
 
-fn bytes(text: Result<String, std::string::FromUtf8Error>) -> Vec<u8> {
+/// Returns the bytes that were passed to `String::from_utf8`, whether or not they were valid.
+fn into_bytes(text: Result<String, std::string::FromUtf8Error>) -> Vec<u8> {
     text.map_or_else(std::string::FromUtf8Error::into_bytes, String::into_bytes)
 }
 
@@ -217,12 +218,13 @@ fn read_entries<E>(
         Some(Format::JsonOrCsvWithHeader) => (None, FormatEvidence::None),
         None => (None, FormatEvidence::SingleWordKeys),
     };
-    let mut keys = KeysOnlyGuard::new(allow_binary);
+    let mut guard = KeysOnlyGuard::new(allow_binary);
     csv::read(text, delimiter, evidence, |entry| {
-        let has_value = !entry.value.is_empty();
-        keys.forward(AnyEntry::Text(entry), has_value, &mut on_entry)
+        let value_field =
+            if entry.value.is_empty() { ValueField::Missing } else { ValueField::Present };
+        guard.forward(AnyEntry::Text(entry), value_field, &mut on_entry)
     })?;
-    keys.end().map_err(|error| ReadError::Invalid(error.to_string()))
+    guard.end().map_err(|error| ReadError::Invalid(error.to_string()))
 }
 
 /// Returns whether the first character starts an object or an array.

@@ -140,9 +140,12 @@ impl<R: BufRead> Read for QuoteChecker<R> {
         }
         for (offset, byte) in buffer[..count].iter().enumerate() {
             if let Err(error) = self.step(*byte) {
+                if offset == 0 {
+                    return Err(io::Error::other(error));
+                }
                 // Return the valid text first, and the error on the next read.
                 self.error = Some(error);
-                return if offset == 0 { self.read(buffer) } else { Ok(offset) };
+                return Ok(offset);
             }
         }
         Ok(count)

@@ -19,15 +19,13 @@ pub struct SkippedKeys {
 impl SkippedKeys {
     /// Removes the keys with an empty value from a batch.
     pub fn take_from(&mut self, batch: &mut Batch) {
-        batch.retain(|key, value| {
-            if value.is_empty() {
-                self.count += 1;
-                if self.keys.len() < MAX_NAMES {
-                    self.keys.push(key.clone());
-                }
+        for (key, _) in batch.iter().filter(|(_, value)| value.is_empty()) {
+            self.count += 1;
+            if self.keys.len() < MAX_NAMES {
+                self.keys.push(key.clone());
             }
-            !value.is_empty()
-        });
+        }
+        batch.retain(|_, value| !value.is_empty());
     }
 }
 
