@@ -1,6 +1,6 @@
 //! Runs an HTTP thread's calls to the server in a single task.
 //!
-//! That task gets its turn after all connections that are ready, so their requests reach the
+//! That task is scheduled after all connections that are ready, so their requests reach the
 //! server's thread together. The responses wake only this task. Otherwise each request and each
 //! response would wake the other thread with a system call.
 
@@ -15,7 +15,11 @@ use tokio::sync::{mpsc, oneshot};
 
 pub(crate) type CallResult = Result<NodeRpcResponse, RpcError>;
 
-type Call = (BoxFuture<'static, CallResult>, oneshot::Sender<CallResult>);
+/// A call that has been handed to the task.
+struct Call {
+    future: BoxFuture<'static, CallResult>,
+    caller: oneshot::Sender<CallResult>,
+}
 
 thread_local! {
     static CALLS: OnceCell<mpsc::UnboundedSender<Call>> = const { OnceCell::new() };
@@ -27,10 +31,13 @@ pub(crate) fn start() {
     CALLS.with(|cell| _ = cell.set(calls));
     let mut running = FuturesUnordered::new();
     tokio::spawn(poll_fn(move |cx| {
-        while let Poll::Ready(Some((call, caller))) = receiver.poll_recv(cx) {
+        // Collect all new calls.
+        while let Poll::Ready(Some(Call { future, caller })) = receiver.poll_recv(cx) {
             // Sending fails if the client has disconnected.
-            running.push(async move { _ = caller.send(call.await) });
+            running.push(async move { _ = caller.send(future.await) });
         }
+
+        // Advance the calls until all that remain are waiting for the server.
         while let Poll::Ready(Some(())) = running.poll_next_unpin(cx) {}
         Poll::<()>::Pending
     }));
@@ -40,7 +47,8 @@ pub(crate) fn start() {
 pub(crate) async fn run(call: BoxFuture<'static, CallResult>) -> CallResult {
     let Some(calls) = CALLS.with(|calls| calls.get().cloned()) else { return call.await };
     let (caller, result) = oneshot::channel();
-    calls.send((call, caller)).map_err(|_| RpcError::Shutdown)?;
-    // The call may have reached the server, so its outcome is unknown.
+    calls.send(Call { future: call, caller }).map_err(|_| RpcError::Shutdown)?;
+    // If the task ends first, the call may have reached the server. Report a timeout, which means
+    // that the outcome is unknown.
     result.await.unwrap_or(Err(RpcError::DeadlineExceeded))
 }

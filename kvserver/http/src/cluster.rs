@@ -44,7 +44,10 @@ pub(crate) async fn leader(app: App, uri: Uri) -> Result<Response, ApiError> {
     let status = app.status().await?;
     let Some(leader) = status.leader else { return Err(NodeError::NoLeader.into()) };
     let member = status.members.into_iter().find(|member| member.server == leader);
-    let (address, http) = member.map_or((None, None), |member| (Some(member.address), member.http));
+    let (address, http) = match member {
+        Some(Member { address, http, .. }) => (Some(address), http),
+        None => (None, None),
+    };
     let index = status.applied_index;
     Ok(json_with_index(
         StatusCode::OK,
@@ -175,8 +178,9 @@ async fn change_response(app: &App, outcome: Result<(), NodeError>) -> Result<Re
         index: Index,
     }
     let done = match outcome {
+        Ok(()) => true,
         Err(NodeError::UnderWay) => false,
-        outcome => outcome.map(|()| true)?,
+        Err(error) => return Err(error.into()),
     };
     let index = app.status().await?.applied_index;
     let status = if done { StatusCode::OK } else { StatusCode::ACCEPTED };
@@ -204,7 +208,7 @@ fn json_with_index(status: StatusCode, index: Index, body: &impl Serialize) -> R
 }
 
 impl App {
-    /// Returns the server's status. The settings may list HTTP addresses that it lacks.
+    /// Returns the server's status. Missing HTTP addresses are filled in from the settings.
     pub(crate) async fn status(&self) -> Result<NodeStatus, ApiError> {
         let mut status = self.await_response(self.node.status(context())).await?;
         for member in status.members.iter_mut().filter(|member| member.http.is_none()) {

@@ -32,15 +32,20 @@ pub(crate) async fn check(app: App, request: Request, next: Next) -> Result<Resp
     let headers = request.headers();
     let is_write = (method == Method::PUT || method == Method::POST)
         && request.uri().path().starts_with("/kv/");
-    let is_met = |name: &HeaderName| name == IF_NONE_MATCH && is_write && only_if_absent(headers);
-    if let Some(name) = CONDITIONS.iter().find(|name| headers.contains_key(*name) && !is_met(name))
-    {
+    // The only supported condition is `If-None-Match: *` on a write.
+    let is_supported =
+        |name: &HeaderName| name == IF_NONE_MATCH && is_write && only_if_absent(headers);
+    let unsupported =
+        CONDITIONS.iter().find(|name| headers.contains_key(*name) && !is_supported(name));
+    if let Some(name) = unsupported {
         return Err(ApiError::bad_request(format!(
             "`{name}` is not supported, because keys have no ETags or dates. To write or delete a \
              key only if its value is `old`, use {{\"if\":\"old\"}} in the body; to create it only \
              if it does not exist, use {{\"if\":null}}"
         )));
     }
+
+    // A read may declare a body, but the body must be empty.
     if !is_read_with_body(&request) {
         return Ok(next.run(request).await);
     }

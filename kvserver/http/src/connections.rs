@@ -35,7 +35,7 @@ enum Activity {
     Accepted,
     /// Receiving a request.
     Receiving,
-    /// Waiting for a request slot.
+    /// Waiting for a request permit.
     Queued,
     /// Processing a request.
     Processing,
@@ -48,7 +48,7 @@ pub(crate) struct Connection {
     state: Mutex<State>,
     /// Signals that the connection must close.
     close: Notify,
-    /// Signals that the request is rejected because no slot is free.
+    /// Signals that the request is rejected because a new connection needs its slot.
     refused: Notify,
 }
 
@@ -56,7 +56,7 @@ struct State {
     activity: Activity,
     /// When the activity started or data was last transferred.
     since: Instant,
-    /// The slot for the request, held until the client has received the response.
+    /// The permit for the request, held until the client has received the response.
     permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -85,7 +85,7 @@ impl Connection {
     }
 
     /// Called when data has been received.
-    fn record_activity(&self) {
+    fn record_incoming_data(&self) {
         let mut state = lock(&self.state);
         state.activity = state.activity.max(Activity::Receiving);
         state.since = Instant::now();
@@ -188,11 +188,11 @@ impl Connections {
 
         // Close an idle connection, or else use the reserve. Only once that is used up, close one
         // whose request has not started to execute.
-        let has_closed = table.close_idle(is_idle);
-        if has_closed || count < self.limit + RESERVED_CONNECTIONS {
+        let closed_one = table.close_least_active(is_idle);
+        if closed_one || count < self.limit + RESERVED_CONNECTIONS {
             return true;
         }
-        table.close_idle(|usage| usage.activity <= Activity::Queued)
+        table.close_least_active(|usage| usage.activity <= Activity::Queued)
     }
 
     /// Closes an idle connection because the open file limit has been reached.
@@ -206,7 +206,7 @@ impl Connections {
                  {error}"
             );
         }
-        table.close_idle(|usage| usage.activity <= Activity::Receiving);
+        table.close_least_active(|usage| usage.activity <= Activity::Receiving);
     }
 }
 
@@ -222,7 +222,7 @@ fn is_idle(Usage { activity, since }: Usage) -> bool {
 impl ConnectionTable {
     /// Closes the least active connection for which `may_close` returns true, preferring the
     /// oldest. Returns whether there was one.
-    fn close_idle(&mut self, may_close: impl Fn(Usage) -> bool) -> bool {
+    fn close_least_active(&mut self, may_close: impl Fn(Usage) -> bool) -> bool {
         let Some(Candidate { usage, id }) = self.next_candidate(may_close) else { return false };
 
         // Stop counting the connection now, even though closing it takes a moment.
@@ -246,7 +246,7 @@ impl ConnectionTable {
                         self.candidates.push(Candidate { usage, id });
                     }
                 }
-                self.candidates.sort_unstable_by(|first, second| second.cmp(first));
+                self.candidates.sort_unstable_by(|a, b| a.cmp(b).reverse());
             }
 
             // Skip a candidate from a search with another condition, and one that has been closed
@@ -274,8 +274,8 @@ impl Slot {
         self.connection.close.notified().await;
     }
 
-    /// Starts a request, either immediately or once a slot becomes free.
-    pub(crate) async fn begin(&self, skip_queue: bool) -> Result<Request, ApiError> {
+    /// Starts a request, either immediately or once a permit becomes free.
+    pub(crate) async fn begin_request(&self, skip_queue: bool) -> Result<Request, ApiError> {
         let connection = self.connection.clone();
         let permit = if skip_queue {
             None
@@ -377,7 +377,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
         let filled = buffer.filled().len();
         let result = Pin::new(&mut self.stream).poll_read(context, buffer);
         if buffer.filled().len() > filled {
-            self.connection.record_activity();
+            self.connection.record_incoming_data();
         }
         result
     }

@@ -17,15 +17,17 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 /// The accepted host names from the settings.
-pub(crate) struct Hosts(Vec<String>);
+pub(crate) struct Hosts {
+    names: Vec<String>,
+}
 
 impl Hosts {
     pub(crate) fn new(hosts: &[String]) -> Hosts {
-        Hosts(hosts.iter().map(|host| host_name(host)).collect())
+        Hosts { names: hosts.iter().map(|host| host_name(host)).collect() }
     }
 
     fn contains(&self, host: &str) -> bool {
-        self.0.contains(&host_name(host))
+        self.names.contains(&host_name(host))
     }
 }
 
@@ -47,7 +49,7 @@ impl Guard {
     /// names are enforced only if the socket gives access to keys, because Prometheus and
     /// orchestrators use their own host names.
     pub(crate) fn for_socket(address: SocketAddr, hosts: Arc<Hosts>, health_only: bool) -> Guard {
-        let is_restricted = address.ip().is_loopback() || (!health_only && !hosts.0.is_empty());
+        let is_restricted = address.ip().is_loopback() || (!health_only && !hosts.names.is_empty());
         Guard { is_restricted, hosts }
     }
 
@@ -95,14 +97,15 @@ impl Guard {
 }
 
 fn header_text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
-    // A value that is not text cannot be a valid name.
+    // Replace a value that is not text with an invalid name, so that it does not count as absent.
     headers.get(name).map(|value| value.to_str().unwrap_or("?"))
 }
 
 fn is_local_host(host: &str) -> bool {
     let name = host_name(host);
-    // The name in a server's certificate cannot belong to a website.
-    let is_certificate_name = name.ends_with(&server_name(""));
+    // The names in server certificates share a suffix, which cannot belong to a website.
+    let certificate_suffix = server_name("");
+    let is_certificate_name = name.ends_with(&certificate_suffix);
     is_certificate_name
         || name == "localhost"
         || name.ends_with(".localhost")

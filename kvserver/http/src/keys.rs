@@ -7,7 +7,7 @@ use crate::answer::{
 };
 use crate::body::collect_for_write;
 use crate::conditions::only_if_absent;
-use crate::query::{Query, decode};
+use crate::query::{DEFAULT_LIMIT, Query, decode};
 use crate::update::{WriteOutcome, update};
 use crate::write::{Write, parse_deletion, parse_write};
 use axum::body::Body;
@@ -22,9 +22,6 @@ use labrpc::context;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
 use std::collections::BTreeMap;
-
-/// The number of pairs in a list, unless the request sets a limit.
-const DEFAULT_LIMIT: u32 = 1_000;
 
 pub(crate) async fn read(app: App, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
@@ -44,7 +41,7 @@ pub(crate) async fn read(app: App, uri: Uri) -> Result<Response, ApiError> {
 
     let key = key(&uri);
     let query = Query::parse(&uri, &["consistency", "raw"])?;
-    // The key itself is the first key with this prefix.
+    // List one key with this prefix. If the key exists, it sorts first among them.
     let call = app.node.pairs(context(), key.clone(), None, 1, query.consistency);
     let Pairs { pairs, how: read_info, .. } = app.await_response(call).await??;
 

@@ -30,67 +30,77 @@ pub(crate) type Chunks = BoxStream<'static, io::Result<Bytes>>;
 pub(crate) struct ResultMemory {
     available: Arc<Semaphore>,
     /// A single result never counts as more than this, so two always fit.
-    max_share: usize,
+    max_reservation: usize,
 }
 
-/// The memory of one result; none if it is small.
-pub(crate) struct Share(Option<OwnedSemaphorePermit>);
+/// The memory reserved for one result, released when this is dropped.
+pub(crate) struct Reservation {
+    /// `None` if the result is small.
+    permit: Option<OwnedSemaphorePermit>,
+}
 
 impl ResultMemory {
     /// `quota` is the server's memory quota in bytes; 0 if it has none.
     pub(crate) fn new(quota: usize) -> ResultMemory {
         let bytes = if quota == 0 { MAX_MEMORY_BYTES } else { quota / 8 };
         let bytes = bytes.clamp(MIN_MEMORY_BYTES, MAX_MEMORY_BYTES);
-        ResultMemory { available: Arc::new(Semaphore::new(bytes)), max_share: bytes / 2 }
+        ResultMemory { available: Arc::new(Semaphore::new(bytes)), max_reservation: bytes / 2 }
     }
 
     /// Waits for the memory for a result of this size.
-    pub(crate) async fn reserve(&self, bytes: usize) -> Share {
+    pub(crate) async fn reserve(&self, bytes: usize) -> Reservation {
         if bytes <= SMALL_RESULT_BYTES {
-            return Share(None);
+            return Reservation { permit: None };
         }
-        let share = bytes.min(self.max_share) as u32;
-        Share(self.available.clone().acquire_many_owned(share).await.ok())
+        let permits = bytes.min(self.max_reservation) as u32;
+        Reservation { permit: self.available.clone().acquire_many_owned(permits).await.ok() }
     }
 
-    /// Calls `read`, and reserves the memory for its result. If there is none, it drops the result,
-    /// waits, and reads again.
+    /// Reserves the memory for a result of this size, if it is available now.
+    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<Reservation> {
+        if bytes <= SMALL_RESULT_BYTES {
+            return Some(Reservation { permit: None });
+        }
+        let permits = bytes.min(self.max_reservation) as u32;
+        let permit = self.available.clone().try_acquire_many_owned(permits).ok()?;
+        Some(Reservation { permit: Some(permit) })
+    }
+
+    /// Calls `read`, and reserves the memory for its result. If no memory is available, drops the
+    /// result, waits, and reads again.
     pub(crate) async fn read<T, F: Future<Output = Result<T, ApiError>>>(
         &self,
         read: impl Fn() -> F,
         size: fn(&T) -> usize,
-    ) -> Result<(T, Share), ApiError> {
+    ) -> Result<(T, Reservation), ApiError> {
         let result = read().await?;
         let bytes = size(&result);
-        if bytes <= SMALL_RESULT_BYTES {
-            return Ok((result, Share(None)));
-        }
-        let share = bytes.min(self.max_share) as u32;
-        if let Ok(permit) = self.available.clone().try_acquire_many_owned(share) {
-            return Ok((result, Share(Some(permit))));
+        if let Some(reservation) = self.try_reserve(bytes) {
+            return Ok((result, reservation));
         }
         drop(result);
-        let share = self.reserve(bytes).await;
-        Ok((read().await?, share))
+        let reservation = self.reserve(bytes).await;
+        Ok((read().await?, reservation))
     }
 }
 
-impl Share {
+impl Reservation {
     /// Joins texts into chunks, and keeps the memory until the client has read them.
-    pub(crate) fn chunks(self, texts: Texts) -> Chunks {
-        match self.0 {
+    pub(crate) fn into_chunks(self, texts: Texts) -> Chunks {
+        match self.permit {
             Some(permit) => unless_stalled(texts, permit, STALL_TIMEOUT),
             None => chunks(texts).boxed(),
         }
     }
 
     /// Returns a JSON response that consists of these texts.
-    pub(crate) fn json(self, mut texts: Texts) -> Response {
-        let first = next_chunk(&mut texts).unwrap_or_default();
-        let body = if first.len() < CHUNK_BYTES {
-            Body::from(first)
+    pub(crate) fn into_json_response(self, mut texts: Texts) -> Response {
+        let first_chunk = next_chunk(&mut texts).unwrap_or_default();
+        // A short first chunk is the whole response, which then needs no stream.
+        let body = if first_chunk.len() < CHUNK_BYTES {
+            Body::from(first_chunk)
         } else {
-            Body::from_stream(self.chunks(Box::new([first].into_iter().chain(texts))))
+            Body::from_stream(self.into_chunks(Box::new([first_chunk].into_iter().chain(texts))))
         };
         let mut response = Response::new(body);
         set_content_headers(&mut response, "application/json");

@@ -59,12 +59,19 @@ struct App {
     imports: std::sync::Arc<tokio::sync::Semaphore>,
     /// The bytes that are available for large request bodies.
     large_bodies: std::sync::Arc<tokio::sync::Semaphore>,
-    results: large::ResultMemory,
+    result_memory: large::ResultMemory,
 }
 
-/// Returns all routes. Without `checks`, they accept only [ordinary](conditions::can_skip_check)
-/// requests.
-fn router(app: App, checks: bool) -> Router {
+/// Whether a router runs [`conditions::check`] before its handlers.
+#[derive(Clone, Copy)]
+enum Checks {
+    Run,
+    /// Only for requests that [cannot fail the check](conditions::can_skip_check).
+    Skip,
+}
+
+/// Returns all routes.
+fn router(app: App, checks: Checks) -> Router {
     let conditions = axum::middleware::from_fn_with_state(app.clone(), conditions::check);
     let routes = Router::new()
         .route("/", get(health::welcome))
@@ -107,7 +114,10 @@ fn router(app: App, checks: bool) -> Router {
         .route("/auth/users/{user}/roles/{role}", put(auth::grant_role).delete(auth::revoke_role))
         .route("/auth/roles/{role}", put(auth::add_role).delete(auth::delete_role))
         .route("/auth/roles/{role}/permissions", post(auth::grant).delete(auth::revoke));
-    let routes = if checks { routes.route_layer(conditions) } else { routes };
+    let routes = match checks {
+        Checks::Run => routes.route_layer(conditions),
+        Checks::Skip => routes,
+    };
     health_routes()
         .merge(routes)
         .fallback(health::not_found)

@@ -83,10 +83,8 @@ impl ListenAddress {
     ) {
         let mut last_problem = None;
         while !sender.is_closed() {
-            let problem = self
-                .open_new_sockets(&mut known_addresses, sender)
-                .err()
-                .map(|error| error.to_string());
+            let result = self.open_new_sockets(&mut known_addresses, sender);
+            let problem = result.err().map(|error| error.to_string());
             // Log a problem once, not at every lookup.
             if problem != last_problem
                 && let Some(reason) = &problem
@@ -136,21 +134,26 @@ impl ListenAddress {
 
 /// Accepts connections from several sockets, including ones that are added later.
 pub(crate) struct Listener {
-    sockets: Vec<(SocketAddr, tokio::net::TcpListener)>,
+    sockets: Vec<BoundSocket>,
     new_sockets: mpsc::UnboundedReceiver<TcpListener>,
+}
+
+struct BoundSocket {
+    address: SocketAddr,
+    socket: tokio::net::TcpListener,
 }
 
 impl Listener {
     /// Accepts connections on this socket and on any new addresses that `listen_address` resolves
     /// to. The listener must be created in the runtime that uses it.
     pub(crate) fn new(
-        first: TcpListener,
+        socket: TcpListener,
         listen_address: Option<ListenAddress>,
     ) -> io::Result<Listener> {
         let (sender, new_sockets) = mpsc::unbounded_channel();
-        let address = first.local_addr()?;
+        let address = socket.local_addr()?;
         let mut listener = Listener { sockets: Vec::new(), new_sockets };
-        listener.add(first)?;
+        listener.add(socket)?;
         if let Some(listen_address) = listen_address {
             listen_address.watch_dns(vec![address], sender)?;
         }
@@ -159,7 +162,9 @@ impl Listener {
 
     fn add(&mut self, socket: TcpListener) -> io::Result<()> {
         socket.set_nonblocking(true)?;
-        self.sockets.push((socket.local_addr()?, tokio::net::TcpListener::from_std(socket)?));
+        let address = socket.local_addr()?;
+        self.sockets
+            .push(BoundSocket { address, socket: tokio::net::TcpListener::from_std(socket)? });
         Ok(())
     }
 
@@ -167,7 +172,7 @@ impl Listener {
     pub(crate) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         loop {
             let next_connection = poll_fn(|context| {
-                for (address, socket) in &self.sockets {
+                for BoundSocket { address, socket } in &self.sockets {
                     if let Poll::Ready(accepted) = socket.poll_accept(context) {
                         return Poll::Ready(accepted.map(|(stream, _)| (stream, *address)));
                     }

@@ -10,6 +10,9 @@ use kv_store::Bytes;
 use percent_encoding::percent_decode_str;
 use std::str::FromStr;
 
+/// The number of pairs in a list, unless the request sets a limit.
+pub(crate) const DEFAULT_LIMIT: u32 = 1_000;
+
 /// The parameters of a request.
 #[derive(Debug, Default)]
 pub(crate) struct Query {
@@ -34,17 +37,17 @@ impl Query {
     /// Parses the parameters, rejecting any that are not in `allowed`.
     pub(crate) fn parse(uri: &Uri, allowed: &[&str]) -> Result<Query, ApiError> {
         let mut query = Query::default();
-        let mut selector = None;
+        let mut key_or_prefix = None;
         for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             if !allowed.contains(&name) {
                 return Err(unknown_parameter_error(name, allowed));
             }
             if matches!(name, "key" | "prefix") {
-                if selector.is_some_and(|earlier| earlier != name) {
+                if key_or_prefix.is_some_and(|earlier| earlier != name) {
                     return Err(ApiError::bad_request("expected either `key` or `prefix`"));
                 }
-                selector = Some(name);
+                key_or_prefix = Some(name);
             }
 
             let bytes = decode(&value.replace('+', " "));

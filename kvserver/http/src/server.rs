@@ -11,7 +11,7 @@ use crate::connections::{Connections, Slot};
 use crate::guard::{Guard, Hosts};
 use crate::listen::{ListenAddress, Listener};
 use crate::metrics::Metrics;
-use crate::{App, Node, Sessions, batching, conditions, health, health_router, router};
+use crate::{App, Checks, Node, Sessions, batching, conditions, health, health_router, router};
 use axum::Router;
 use axum::body::Body;
 use axum::http::HeaderValue;
@@ -74,7 +74,7 @@ pub struct Limits {
     pub connections: usize,
     /// Timeout for a request header, and for an idle connection.
     pub header: Duration,
-    /// Maximum delay between consecutive chunks of a body.
+    /// Timeout for a request body. For an import, it applies to each chunk.
     pub body: Duration,
     /// Timeout for the server's response. It must be longer than it takes the server to detect that
     /// there is no leader.
@@ -117,7 +117,8 @@ struct Routers {
     checked: Router,
     /// Handles ordinary requests from clients that need no login to connect.
     unchecked: Router,
-    /// The backend's metrics, if it has sessions.
+    /// The backend's metrics, which say whether authentication is enabled. `None` if clients cannot
+    /// log in, because there is no backend yet or it has no sessions.
     metrics: Option<Arc<Metrics>>,
 }
 
@@ -194,17 +195,18 @@ impl HttpServer {
         let imports = Arc::new(Semaphore::new(self.limits.imports));
         let backend: Arc<Backend> = Arc::new(backend.into());
         let node = backend.node.clone();
-        let metrics = backend.sessions.as_ref().map(|_| backend.metrics.clone());
+        let metrics = if backend.sessions.is_some() { Some(backend.metrics.clone()) } else { None };
         let large_bodies = Arc::new(Semaphore::new(crate::body::LARGE_BODIES_BYTES));
-        let results = crate::large::ResultMemory::new(backend.metrics.memory_quota.get() as usize);
+        let result_memory =
+            crate::large::ResultMemory::new(backend.metrics.memory_quota.get() as usize);
         let limits = self.limits.clone();
-        let app = App { node, backend, limits, imports, large_bodies, results };
+        let app = App { node, backend, limits, imports, large_bodies, result_memory };
 
         let routes = |checks| {
             if self.only_health { health_router(app.clone()) } else { router(app.clone(), checks) }
         };
         *self.routes.write().unwrap_or_else(PoisonError::into_inner) =
-            Routers { checked: routes(true), unchecked: routes(false), metrics };
+            Routers { checked: routes(Checks::Run), unchecked: routes(Checks::Skip), metrics };
     }
 
     /// Returns the listening address.
@@ -354,25 +356,25 @@ impl ConnectionContext {
         request.extensions_mut().insert(self.client.clone());
         let rejection = self.guard.check(&request).err();
 
-        // Wait for a request slot. Health checks and rejected requests do not need one.
+        // Wait for a request permit. Health checks and rejected requests do not need one.
         let skip_queue = rejection.is_some() || health::is_health_path(request.uri().path());
-        let in_flight = match self.slot.begin(skip_queue).await {
+        let in_flight = match self.slot.begin_request(skip_queue).await {
             Ok(in_flight) => in_flight,
             Err(error) => {
-                let mut rejection = error.into_response();
-                rejection.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-                return rejection;
+                let mut response = error.into_response();
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+                return response;
             }
         };
 
         // Choose the routes without checks if the request cannot fail them. The checks also make
         // clients without a certificate log in, whichever route they request.
         let request = request.map(Body::new);
-        let is_ordinary =
+        let can_skip_checks =
             conditions::can_skip_check(&request) && !self.client.channel.is_unproven();
         let mut routes = {
             let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);
-            if is_ordinary { routers.unchecked.clone() } else { routers.checked.clone() }
+            if can_skip_checks { routers.unchecked.clone() } else { routers.checked.clone() }
         };
 
         let response = match rejection {
@@ -393,7 +395,7 @@ async fn serve_connection(
     watcher: Watcher,
 ) {
     let stream = context.slot.watch(stream);
-    let header = context.header_timeout;
+    let header_timeout = context.header_timeout;
     let context = Arc::new(context);
     let service = hyper::service::service_fn(move |request: hyper::Request<Incoming>| {
         let context = context.clone();
@@ -403,7 +405,7 @@ async fn serve_connection(
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(header)
+        .header_read_timeout(header_timeout)
         .serve_connection(TokioIo::new(stream), service);
     // An error means that the client disconnected, was too slow or sent invalid HTTP. It has
     // already received a response.

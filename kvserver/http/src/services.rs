@@ -42,12 +42,12 @@ async fn find_lease(app: &App, name: &str, address: &str) -> Result<LeaseId, Api
 async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, ApiError> {
     Query::parse(uri, &[])?;
     let read = || find(app, Read::of(services::keys(name)), Consistency::Strong);
-    let (answer, share) = app.results.read(read, pair_bytes).await?;
+    let (answer, reservation) = app.result_memory.read(read, pair_bytes).await?;
 
     let before = format!(r#"{{"revision":{},"services":["#, answer.revision);
     let entries = into_pairs(answer).into_iter().filter_map(|pair| services::parse_key(&pair.key));
     let entries = entries.map(|(name, address)| large::to_json(&service_json(&name, &address)));
-    Ok(share.json(large::list(before, entries, "]}\n")))
+    Ok(reservation.into_json_response(large::list(before, entries, "]}\n")))
 }
 
 pub(crate) async fn list_all(app: App, uri: Uri) -> Result<Response, ApiError> {
@@ -104,10 +104,14 @@ pub(crate) async fn renew(
 ) -> Result<Response, ApiError> {
     Query::parse_for_write(&uri)?;
     let lease = find_lease(&app, &name, &address).await?;
-    let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
-    let seconds = seconds.first().copied().filter(|seconds| *seconds > 0);
+    let ttls = app.await_response(app.node.renew(context(), vec![lease])).await??;
+    // A TTL of 0 means that the lease has ended since the lookup.
+    let seconds = match ttls.first() {
+        Some(&seconds) if seconds > 0 => seconds,
+        _ => return Err(not_registered_error(&name, &address)),
+    };
     let mut response = service_json(&name, &address);
-    response["seconds"] = seconds.ok_or_else(|| not_registered_error(&name, &address))?.into();
+    response["seconds"] = seconds.into();
     Ok(json(StatusCode::OK, &response))
 }
 
@@ -119,11 +123,12 @@ pub(crate) async fn health(
 ) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
     let lease = find_lease(&app, &name, &address).await?;
-    let remaining = app.await_response(app.node.remaining(context(), lease)).await??;
-    let (remaining, seconds) = remaining.ok_or_else(|| not_registered_error(&name, &address))?;
+    let ttl = app.await_response(app.node.remaining(context(), lease)).await??;
+    let (seconds_left, seconds_granted) =
+        ttl.ok_or_else(|| not_registered_error(&name, &address))?;
     let mut response = service_json(&name, &address);
-    response["seconds"] = seconds.into();
-    response["left"] = remaining.into();
+    response["seconds"] = seconds_granted.into();
+    response["left"] = seconds_left.into();
     Ok(json(StatusCode::OK, &response))
 }
 

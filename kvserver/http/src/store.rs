@@ -5,7 +5,7 @@ use crate::App;
 use crate::answer::{ApiError, json};
 use crate::body::collect_for_write;
 use crate::large::{Texts, list, to_json};
-use crate::query::Query;
+use crate::query::{DEFAULT_LIMIT, Query};
 use axum::extract::{Path, Request};
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
@@ -57,15 +57,16 @@ pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError
     let operation = Operation::Txn(txn);
 
     let run = || execute(&app, Command::Do(operation.clone()));
-    let (answer, share) = if operation.only_reads() {
-        app.results.read(run, pair_bytes).await?
+    let (answer, reservation) = if operation.only_reads() {
+        app.result_memory.read(run, pair_bytes).await?
     } else {
         // A write cannot be repeated, so it waits for the memory first.
         let max_pairs = usize::try_from(operation.max_pairs()).unwrap_or(usize::MAX);
-        let share = app.results.reserve(max_pairs.saturating_mul(size_of::<Pair>())).await;
-        (run().await?, share)
+        let reservation =
+            app.result_memory.reserve(max_pairs.saturating_mul(size_of::<Pair>())).await;
+        (run().await?, reservation)
     };
-    Ok(share.json(answer_texts(answer)))
+    Ok(reservation.into_json_response(answer_texts(answer)))
 }
 
 /// Returns the memory of an answer's pairs, which share their keys and values with the store.
@@ -82,6 +83,7 @@ fn answer_texts(answer: Answer) -> Texts {
     Box::new(nested_texts(answer).chain(["\n".to_owned()]))
 }
 
+/// Encodes an answer without the final newline, so that it can be part of a transaction's answer.
 fn nested_texts(Answer { revision, done }: Answer) -> Texts {
     let start = format!(r#"{{"revision":{revision}"#);
     let encode = |pair: Pair| to_json(&json::pair(&pair));
@@ -105,6 +107,7 @@ fn nested_texts(Answer { revision, done }: Answer) -> Texts {
             });
             Box::new([before].into_iter().chain(answers).chain(["]}".to_owned()]))
         }
+        // The remaining answers have no pairs, so they are small enough to encode at once.
         done => Box::new([to_json(&json::answer(&Answer { revision, done }))].into_iter()),
     }
 }
@@ -120,11 +123,11 @@ pub(crate) fn keys(query: &Query) -> Keys {
 
 pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["key", "prefix", "limit", "revision", "consistency"])?;
-    let limit = Some(query.limit.unwrap_or(1_000).into());
+    let limit = Some(query.limit.unwrap_or(DEFAULT_LIMIT).into());
     let read = Read { revision: query.revision, limit, ..Read::of(keys(&query)) };
-    let read = || find(&app, read.clone(), query.consistency);
-    let (answer, share) = app.results.read(read, pair_bytes).await?;
-    Ok(share.json(answer_texts(answer)))
+    let run = || find(&app, read.clone(), query.consistency);
+    let (answer, reservation) = app.result_memory.read(run, pair_bytes).await?;
+    Ok(reservation.into_json_response(answer_texts(answer)))
 }
 
 fn parse_lease(text: &str) -> Result<LeaseId, ApiError> {
@@ -153,13 +156,14 @@ pub(crate) async fn grant(app: App, request: Request) -> Result<Response, ApiErr
 pub(crate) async fn leases(app: App, uri: Uri) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
     let read = || async { Ok(app.await_response(app.node.leases(context())).await??) };
-    let (leases, share) = app.results.read(read, |leases| size_of_val(&leases[..])).await?;
+    let (leases, reservation) =
+        app.result_memory.read(read, |leases| size_of_val(&leases[..])).await?;
     let leases = leases.into_iter().map(|(lease, seconds)| to_json(&lease_json(lease, seconds)));
-    Ok(share.json(list(r#"{"leases":["#.to_owned(), leases, "]}\n")))
+    Ok(reservation.into_json_response(list(r#"{"leases":["#.to_owned(), leases, "]}\n")))
 }
 
-pub(crate) async fn renew(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
-    let lease = parse_lease(&name)?;
+pub(crate) async fn renew(app: App, Path(id): Path<String>) -> Result<Response, ApiError> {
+    let lease = parse_lease(&id)?;
     let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     match seconds.first() {
         Some(seconds) if *seconds > 0 => Ok(json(StatusCode::OK, &lease_json(lease, *seconds))),
@@ -167,17 +171,17 @@ pub(crate) async fn renew(app: App, Path(name): Path<String>) -> Result<Response
     }
 }
 
-pub(crate) async fn remaining(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
-    let lease = parse_lease(&name)?;
-    let remaining = app.await_response(app.node.remaining(context(), lease)).await??;
-    let (remaining, granted) = remaining.ok_or(CommandError::NoLease)?;
-    let mut response = lease_json(lease, granted);
-    response["left"] = remaining.into();
+pub(crate) async fn remaining(app: App, Path(id): Path<String>) -> Result<Response, ApiError> {
+    let lease = parse_lease(&id)?;
+    let ttl = app.await_response(app.node.remaining(context(), lease)).await??;
+    let (seconds_left, seconds_granted) = ttl.ok_or(CommandError::NoLease)?;
+    let mut response = lease_json(lease, seconds_granted);
+    response["left"] = seconds_left.into();
     Ok(json(StatusCode::OK, &response))
 }
 
-pub(crate) async fn revoke(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
-    let answer = execute(&app, Command::Revoke(parse_lease(&name)?)).await?;
+pub(crate) async fn revoke(app: App, Path(id): Path<String>) -> Result<Response, ApiError> {
+    let answer = execute(&app, Command::Revoke(parse_lease(&id)?)).await?;
     Ok(json(StatusCode::OK, &json::answer(&answer)))
 }
 

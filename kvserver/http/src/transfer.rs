@@ -182,8 +182,8 @@ pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiEr
 
     let ImportProgress { imported, index, left_out: SkippedKeys { count, keys } } = progress;
     let left_out = if count > 0 { Some(count) } else { None };
-    let imported = ImportResponse { success: true, imported, index, left_out, left_out_keys: keys };
-    let mut response = json(StatusCode::OK, &imported);
+    let summary = ImportResponse { success: true, imported, index, left_out, left_out_keys: keys };
+    let mut response = json(StatusCode::OK, &summary);
     add_index_header(&mut response, index);
     Ok(response)
 }
@@ -304,7 +304,8 @@ async fn feed(
             Err(_) => Err(io::Error::other("timed out while reading the request body")),
         };
         let failed = chunk.is_err();
-        if sender.send(chunk).await.is_err() || failed {
+        let parser_stopped = sender.send(chunk).await.is_err();
+        if parser_stopped || failed {
             // Drain the body: closing a connection with unread data resets it, and the client may
             // lose the error.
             tokio::spawn(tokio::time::timeout(DRAIN_TIMEOUT, body.count()));

@@ -52,6 +52,7 @@ struct Body {
     if_base64: Option<String>,
 }
 
+/// Deserializes `null` as `Some(None)`, to distinguish it from a missing field.
 fn deserialize_present<'de, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Option<String>>, D::Error> {
@@ -73,15 +74,20 @@ fn text_or_base64(
     bytes(name, text, base64).map(Some).map_err(ApiError::invalid)
 }
 
-/// Returns the expected value. `Some(None)`: the key must not exist.
-fn condition(
-    text: Option<Option<String>>,
-    base64: Option<String>,
-) -> Result<Option<Option<Bytes>>, ApiError> {
+/// The condition in the body of a write.
+enum Condition {
+    Unconditional,
+    /// The key must have this value. `None`: the key must not exist.
+    Expect(Option<Bytes>),
+}
+
+/// Parses the fields `if` and `ifBase64`.
+fn condition(text: Option<Option<String>>, base64: Option<String>) -> Result<Condition, ApiError> {
     match (text, base64) {
-        (Some(None), None) => Ok(Some(None)),
+        (None, None) => Ok(Condition::Unconditional),
+        (Some(None), None) => Ok(Condition::Expect(None)),
         (Some(None), Some(_)) => Err(ApiError::bad_request("expected either `if` or `ifBase64`")),
-        (text, base64) => Ok(text_or_base64("if", text.flatten(), base64)?.map(Some)),
+        (text, base64) => Ok(Condition::Expect(text_or_base64("if", text.flatten(), base64)?)),
     }
 }
 
@@ -114,9 +120,9 @@ fn parse_json_body(json: &[u8], is_declared_json: bool) -> Result<Write, ApiErro
     let value = text_or_base64("value", body.value, body.value_base64)?;
     let append = text_or_base64("append", body.append, body.append_base64)?;
     match (value, append, condition(body.only_if, body.if_base64)?) {
-        (Some(to), None, Some(from)) => Ok(Write::Swap { from, to: Some(to) }),
-        (Some(value), None, None) => Ok(Write::Put(value)),
-        (None, Some(suffix), None) => Ok(Write::Append(suffix)),
+        (Some(to), None, Condition::Expect(from)) => Ok(Write::Swap { from, to: Some(to) }),
+        (Some(value), None, Condition::Unconditional) => Ok(Write::Put(value)),
+        (None, Some(suffix), Condition::Unconditional) => Ok(Write::Append(suffix)),
         _ => Err(ApiError::bad_request(EXPECTED_BODY)),
     }
 }
@@ -141,8 +147,8 @@ pub(crate) fn parse_deletion(body: &[u8]) -> Result<Write, ApiError> {
 
     let body: Body = serde_json::from_slice(strip_bom(body)).map_err(invalid_deletion_error)?;
     match condition(body.only_if, body.if_base64)? {
-        Some(from) => Ok(Write::Swap { from, to: None }),
-        None => Err(invalid_deletion_error("`if` is missing")),
+        Condition::Expect(from) => Ok(Write::Swap { from, to: None }),
+        Condition::Unconditional => Err(invalid_deletion_error("`if` is missing")),
     }
 }
 
@@ -225,7 +231,10 @@ impl Write {
                 if !is_met {
                     return NewValue::ConditionFailed;
                 }
-                to.clone().map_or(NewValue::Delete, NewValue::Set)
+                match to {
+                    Some(value) => NewValue::Set(value.clone()),
+                    None => NewValue::Delete,
+                }
             }
         }
     }

@@ -107,11 +107,13 @@ struct Identity {
 
 /// A gauge whose published name has a counter-style suffix.
 #[derive(Clone, Debug, Default)]
-struct Untyped(Gauge);
+struct Untyped {
+    gauge: Gauge,
+}
 
 impl EncodeMetric for Untyped {
     fn encode(&self, encoder: MetricEncoder<'_>) -> fmt::Result {
-        self.0.encode(encoder)
+        self.gauge.encode(encoder)
     }
 
     fn metric_type(&self) -> MetricType {
@@ -222,7 +224,7 @@ impl Gauges {
     }
 
     pub(crate) fn set(&self, status: &NodeStatus) {
-        self.term.set(number(status.term));
+        self.term.set(to_signed(status.term));
         self.state.set(match status.role {
             Role::Follower => 0,
             Role::PreCandidate | Role::Candidate => 1,
@@ -232,33 +234,35 @@ impl Gauges {
         self.has_leader.set(i64::from(status.leader.is_some()));
         self.ready.set(i64::from(status.ready));
 
-        self.peers.0.set(number(status.members.len() as u64));
-        self.last_index.set(number(status.last_index));
-        self.entries.0.set(number(status.last_index.saturating_sub(status.snapshot_index)));
+        self.peers.gauge.set(to_signed(status.members.len() as u64));
+        self.last_index.set(to_signed(status.last_index));
+        self.entries.gauge.set(to_signed(status.last_index.saturating_sub(status.snapshot_index)));
         self.commits.inner().store(status.commit_index, Ordering::Relaxed);
-        self.commit_index.set(number(status.commit_index));
-        self.applied_index.set(number(status.applied_index));
-        self.snapshot_index.set(number(status.snapshot_index));
+        self.commit_index.set(to_signed(status.commit_index));
+        self.applied_index.set(to_signed(status.applied_index));
+        self.snapshot_index.set(to_signed(status.snapshot_index));
 
-        self.log_bytes.set(number(status.log_bytes));
-        self.keys.set(number(status.keys));
-        self.free_bytes.set(number(status.disk.free_bytes));
+        self.log_bytes.set(to_signed(status.log_bytes));
+        self.keys.set(to_signed(status.keys));
+        self.free_bytes.set(to_signed(status.disk.free_bytes));
         self.disk_low.set(i64::from(status.disk.nearly_full));
-        self.up_seconds.set(number(status.up_ms / 1000));
-        self.memory.set(number(resident_bytes().unwrap_or(0)));
+        self.up_seconds.set(to_signed(status.up_ms / 1000));
+        self.memory.set(to_signed(resident_bytes().unwrap_or(0)));
 
         self.set_identity(status);
         self.set_lag(status);
     }
 
     fn set_identity(&self, status: &NodeStatus) {
-        let first = status.members.iter().min_by_key(|member| member.server);
+        let first_member = status.members.iter().min_by_key(|member| member.server);
         self.identity.clear();
         self.identity
             .get_or_create(&Identity {
                 server: status.server.to_string(),
                 cluster_name: status.cluster.clone(),
-                first_address: first.map(|member| member.address.clone()).unwrap_or_default(),
+                first_address: first_member
+                    .map(|member| member.address.clone())
+                    .unwrap_or_default(),
                 version: status.version.clone(),
             })
             .set(1);
@@ -270,7 +274,7 @@ impl Gauges {
         for member in status.members.iter().filter(|member| member.server != status.server) {
             if let Some(matched) = member.matched {
                 let lag = status.last_index.saturating_sub(matched);
-                self.lag.get_or_create(&Peer::new(member.server)).set(number(lag));
+                self.lag.get_or_create(&Peer::new(member.server)).set(to_signed(lag));
             }
         }
     }
@@ -278,14 +282,14 @@ impl Gauges {
     pub(crate) fn set_certificate_expiry(&self, expiry: &Expiry) {
         for (owner, time) in [("server", expiry.certificate), ("authority", expiry.authority)] {
             let unix_time = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-            let seconds = i64::try_from(unix_time.as_secs()).unwrap_or(i64::MAX);
+            let seconds = to_signed(unix_time.as_secs());
             self.certificates.get_or_create(&Certificate { of: owner }).set(seconds);
         }
     }
 }
 
 /// Converts a number for a gauge, which is signed.
-fn number(value: u64) -> i64 {
+fn to_signed(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 

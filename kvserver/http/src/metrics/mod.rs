@@ -280,7 +280,10 @@ impl Metrics {
             help,
             self.apply.clone(),
         );
-        let quota = Some(self.memory_quota.get().unsigned_abs()).filter(|quota| *quota > 0);
+        let quota = match self.memory_quota.get() {
+            0 => None,
+            bytes => Some(bytes.unsigned_abs()),
+        };
         self.etcd.render(shared_registry, status, store, quota)
             + &self.render_as(Format::Text, status)
     }
