@@ -62,6 +62,7 @@ pub(crate) async fn execute_step(
         Step::CheckImage => api.create(&objects.image_check_pod()).await,
         Step::Backup => {
             api.create(&objects.backup_volume()).await?;
+            // Use the first command that has no pod yet.
             let attempt = observation.backups.iter().position(Option::is_none).unwrap_or_default();
             api.create(&objects.backup_pod(BACKUP_COMMANDS[attempt], &voters(observation))).await
         }

@@ -74,7 +74,11 @@ pub(crate) fn check_owner<K: Object>(
     is_legacy: bool,
 ) -> Result<(), StepError> {
     let owner = object.labels().get(&cluster_key());
-    if owner.map_or(is_legacy, |owner| owner == cluster) {
+    let belongs_to_cluster = match owner {
+        Some(owner) => owner == cluster,
+        None => is_legacy,
+    };
+    if belongs_to_cluster {
         return Ok(());
     }
     Err(StepError::Refused(StepRefusal::name_taken(&K::kind(&()), &object.name_any(), owner)))

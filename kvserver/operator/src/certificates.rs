@@ -72,17 +72,21 @@ pub(crate) async fn prepare(
     let needs_renewal = !existing.is_empty()
         && expected_annotations.iter().any(|(key, value)| annotations.get(key) != Some(value));
     if missing.is_empty() && !needs_renewal {
-        return open(cached, &secret);
+        return load_own_certificate(cached, &secret);
     }
 
     // Issue the certificates in a temporary directory, which also holds the authority's key.
     let folder = temp_dir()?;
     let path = folder.path();
-    let new_authority = || make(path, &[], year).and_then(|_| read(path));
+    let new_authority = || {
+        // Without holders, this creates only the authority's files.
+        make(path, &[], year)?;
+        read_files(path)
+    };
     let authority = get_or_create(api, objects, "authority", new_authority).await?;
     let authority = authority.data.unwrap_or_default();
-    write(path, &authority)?;
-    write(path, contents)?;
+    write_files(path, &authority)?;
+    write_files(path, contents)?;
     if needs_renewal {
         renew(path, &existing, year).map_err(StepError::from_certificate_io)?;
     }
@@ -90,11 +94,11 @@ pub(crate) async fn prepare(
 
     // Store everything except that key. If another operator has changed the secret, this fails and
     // is retried.
-    *contents = read(path).map_err(StepError::from_certificate_io)?;
+    *contents = read_files(path).map_err(StepError::from_certificate_io)?;
     contents.remove("ca-key.pem");
     annotations.extend(expected_annotations);
     let secret = api.replace(&secret).await?;
-    open(None, &secret)
+    load_own_certificate(None, &secret)
 }
 
 /// Returns the servers that join with a token instead of a certificate from the secret.
@@ -198,16 +202,21 @@ async fn get_or_create(
 }
 
 /// Loads the operator's own certificate from the secret, unless `cached` is from the same version.
-fn open(cached: Option<Certificates>, secret: &Secret) -> Result<Certificates, StepError> {
+fn load_own_certificate(
+    cached: Option<Certificates>,
+    secret: &Secret,
+) -> Result<Certificates, StepError> {
     let version = secret.metadata.resource_version.clone();
-    if let Some(cached) = cached.filter(|cached| cached.version == version) {
+    if let Some(cached) = cached
+        && cached.version == version
+    {
         return Ok(cached);
     }
     let folder = temp_dir()?;
     let mut operator_files = secret.data.clone().unwrap_or_default();
     operator_files
         .retain(|file, _| ["ca.pem", "root.pem", "root-key.pem"].contains(&file.as_str()));
-    write(folder.path(), &operator_files)?;
+    write_files(folder.path(), &operator_files)?;
     let file = |name: &str| folder.path().join(name);
     let files = Files {
         authority: file("ca.pem"),
@@ -222,7 +231,7 @@ fn temp_dir() -> Result<TempDir, StepError> {
     tempfile::tempdir().map_err(StepError::from_certificate_io)
 }
 
-fn write(folder: &Path, contents: &SecretData) -> Result<(), StepError> {
+fn write_files(folder: &Path, contents: &SecretData) -> Result<(), StepError> {
     for (name, ByteString(bytes)) in contents {
         let mut file =
             labrpc::private::create(&folder.join(name)).map_err(StepError::from_certificate_io)?;
@@ -231,7 +240,7 @@ fn write(folder: &Path, contents: &SecretData) -> Result<(), StepError> {
     Ok(())
 }
 
-fn read(folder: &Path) -> io::Result<SecretData> {
+fn read_files(folder: &Path) -> io::Result<SecretData> {
     let mut contents = SecretData::new();
     for file in fs::read_dir(folder)? {
         let file = file?;

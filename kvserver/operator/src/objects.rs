@@ -215,12 +215,13 @@ impl<'a> Objects<'a> {
         // The claim's own fields do not show this, because Kubernetes fills in the default class.
         let storage_changed = match claim.annotations().get(&storage_key()) {
             Some(requested) => serde_json::from_str(requested).ok().as_ref() != Some(storage),
+            // Without the annotation, only a class that the spec names can be compared.
             None => {
-                storage.class.is_some()
-                    && claim
-                        .spec
-                        .as_ref()
-                        .is_some_and(|spec| spec.storage_class_name != storage.class)
+                let has_other_class = claim
+                    .spec
+                    .as_ref()
+                    .is_some_and(|spec| spec.storage_class_name != storage.class);
+                storage.class.is_some() && has_other_class
             }
         };
         storage_changed && claim_phase(claim) == Some("Pending")

@@ -133,17 +133,18 @@ impl Observation {
         *cached_certificates = Some(certificates);
 
         // Reduce all that to what the plan needs.
-        let pod = |(server, pod): (&Server, &Pod)| {
+        let mut observed_pods = BTreeMap::new();
+        for (server, pod) in &pods {
             let is_server_ready = servers.statuses.get(server).is_some_and(|status| status.ready);
-            (*server, observe_pod(pod, is_server_ready, objects))
-        };
+            observed_pods.insert(*server, observe_pod(pod, is_server_ready, objects));
+        }
         let observed = ObservedState {
             record,
             volumes: volumes
                 .iter()
                 .map(|(server, claim)| (*server, observe_volume(claim, objects)))
                 .collect(),
-            pods: pods.iter().map(pod).collect(),
+            pods: observed_pods,
             cluster: servers.cluster_state(),
             refused_pods: Default::default(),
             image_check: match &image_check {
@@ -171,8 +172,10 @@ impl Observation {
     /// Returns the first volume or pod that Kubernetes has accepted but cannot provide.
     pub(crate) async fn find_refusal(&self, api: &Api) -> Result<Option<StepRefusal>, StepError> {
         let mut claims: Vec<_> = self.volumes.values().collect();
-        if self.observed.backup == Task::Running {
-            claims.extend(&self.backup_volume);
+        if self.observed.backup == Task::Running
+            && let Some(claim) = &self.backup_volume
+        {
+            claims.push(claim);
         }
         for claim in claims.into_iter().filter(|claim| claim_phase(claim) == Some("Pending")) {
             let events = api.events(&claim.uid().unwrap_or_default()).await?;
@@ -181,7 +184,8 @@ impl Observation {
             }
         }
 
-        // A failed backup is retried with another command, and has a message of its own.
+        // Check the pods. Skip backups that have started: a failed one is retried with another
+        // command, and is reported separately.
         let backups = self.backups.iter().flatten().filter(|pod| phase(pod) == "Pending");
         let mut pods =
             self.pods.values().chain(&self.image_check).chain(backups).chain(&self.recovery);
@@ -224,8 +228,15 @@ fn address(pod: &Pod) -> Option<String> {
 
 /// Groups objects by their server label.
 fn by_server<K: Resource>(objects: Vec<K>) -> BTreeMap<Server, K> {
-    let with_server = |object: K| Some((object.labels().get(&server_key())?.parse().ok()?, object));
-    objects.into_iter().filter_map(with_server).collect()
+    let mut by_server = BTreeMap::new();
+    for object in objects {
+        if let Some(label) = object.labels().get(&server_key())
+            && let Ok(server) = label.parse()
+        {
+            by_server.insert(server, object);
+        }
+    }
+    by_server
 }
 
 fn phase(pod: &Pod) -> &str {

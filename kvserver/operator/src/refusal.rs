@@ -41,8 +41,8 @@ impl StepRefusal {
         let contains = |substring: &str| text.contains(substring);
         let is_volume = action.contains("PersistentVolumeClaim");
         let (reason, remedy) = match code {
-            // Both end by themselves: the first while a quota or a namespace is new, the second
-            // with the namespace.
+            // Neither needs a user: a new quota soon gets its status, and a terminating namespace
+            // takes the cluster with it.
             403 if contains("status unknown for quota") || contains("being terminated") => {
                 return None;
             }
@@ -183,15 +183,17 @@ fn container_states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> 
     let containers = pod.status.iter().flat_map(|status| {
         status.init_container_statuses.iter().chain(&status.container_statuses).flatten()
     });
-    let stopped_containers = containers
-        .filter(|container| container.state.as_ref().is_none_or(|state| state.running.is_none()));
-    stopped_containers.flat_map(|container| {
-        container
-            .state
-            .iter()
-            .chain(&container.last_state)
-            .map(|state| (container.name.as_str(), state))
-    })
+    let mut states = Vec::new();
+    for container in containers {
+        let is_running = container.state.as_ref().is_some_and(|state| state.running.is_some());
+        if is_running {
+            continue;
+        }
+        for state in [&container.state, &container.last_state].into_iter().flatten() {
+            states.push((container.name.as_str(), state));
+        }
+    }
+    states.into_iter()
 }
 
 /// Returns the program that the container runtime did not find. Containers are named after their

@@ -8,8 +8,19 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Resource, ResourceExt};
 use raftlab_types::Server;
 
-/// The name of a step, as shown by `kubectl get`, and a message.
-pub(crate) type StepMessage = (&'static str, String);
+/// A message about a step.
+#[derive(Clone)]
+pub(crate) struct StepMessage {
+    /// The name of the step, as shown by `kubectl get`.
+    pub(crate) step_name: &'static str,
+    pub(crate) text: String,
+}
+
+impl StepMessage {
+    pub(crate) fn new(step_name: &'static str, text: String) -> StepMessage {
+        StepMessage { step_name, text }
+    }
+}
 
 /// Shown as the step if no change is in progress.
 pub(crate) const NO_STEP: &str = "-";
@@ -28,38 +39,55 @@ pub(crate) fn messages_before(step: &Step, observation: &Observation) -> Vec<Ste
     let record = observation.observed.record.as_ref();
     let message = match step {
         Step::Write(next) => return record_change_messages(record, next, observation),
-        Step::CreateVolume(server) => {
-            (startup_step_name(*server, record), format!("Creating the volume for {server}"))
-        }
+        Step::CreateVolume(server) => StepMessage::new(
+            startup_step_name(*server, record),
+            format!("Creating the volume for {server}"),
+        ),
         Step::CreatePod(server, _) => {
-            (startup_step_name(*server, record), format!("Starting {server}"))
+            StepMessage::new(startup_step_name(*server, record), format!("Starting {server}"))
         }
         Step::DeletePod(server) | Step::Interrupt(server) => stop_message(*server, observation),
-        Step::DeleteVolume(server) => (NO_STEP, describe_volume_deletion(*server, observation)),
-        Step::Transfer { from, to } => {
-            ("LeaderTransfer", format!("Transferring leadership from {from} to {to}"))
+        Step::DeleteVolume(server) => {
+            StepMessage::new(NO_STEP, describe_volume_deletion(*server, observation))
         }
-        Step::Join(server, _) => ("AddLearner", format!("Adding {server} to the cluster")),
-        Step::Remove(server) => ("EnterJoint", format!("Removing {server}: {JOINT_MAJORITY}")),
+        Step::Transfer { from, to } => StepMessage::new(
+            "LeaderTransfer",
+            format!("Transferring leadership from {from} to {to}"),
+        ),
+        Step::Join(server, _) => {
+            StepMessage::new("AddLearner", format!("Adding {server} to the cluster"))
+        }
+        Step::Remove(server) => {
+            StepMessage::new("EnterJoint", format!("Removing {server}: {JOINT_MAJORITY}"))
+        }
         Step::Bootstrap(lost) => {
             let lost = format_servers(lost);
             let text = format!(
                 "Creating the cluster without {lost}, whose volumes were lost before bootstrap"
             );
-            (NO_STEP, text)
+            StepMessage::new(NO_STEP, text)
         }
-        Step::CheckImage => ("CheckImage", "Checking the new image".to_owned()),
-        Step::Backup => ("Backup", "Taking a backup before restarting the first server".to_owned()),
+        Step::CheckImage => StepMessage::new("CheckImage", "Checking the new image".to_owned()),
+        Step::Backup => StepMessage::new(
+            "Backup",
+            "Taking a backup before restarting the first server".to_owned(),
+        ),
         Step::Recover(server) => {
             let details = pod_details(observation.recovery.as_ref());
-            ("Recover", format!("Creating a new cluster from {server}'s volume{details}"))
+            StepMessage::new(
+                "Recover",
+                format!("Creating a new cluster from {server}'s volume{details}"),
+            )
         }
         Step::Wait(wait_reason) => {
-            let (name, text) = wait_message(wait_reason, record);
-            (name, text + &wait_details(wait_reason, observation))
+            let mut message = wait_message(wait_reason, record);
+            message.text += &wait_details(wait_reason, observation);
+            message
         }
-        Step::Stop(problem) => (NO_STEP, explain_problem(problem, observation).message),
-        Step::Done => (NO_STEP, "The cluster is up to date".to_owned()),
+        Step::Stop(problem) => {
+            StepMessage::new(NO_STEP, explain_problem(problem, observation).message)
+        }
+        Step::Done => StepMessage::new(NO_STEP, "The cluster is up to date".to_owned()),
     };
     vec![message]
 }
@@ -78,9 +106,12 @@ fn is_voter(server: Server, observation: &Observation) -> bool {
 
 fn stop_message(server: Server, observation: &Observation) -> StepMessage {
     if is_voter(server, observation) {
-        ("Restart", format!("Restarting {server} to apply changes"))
+        StepMessage::new("Restart", format!("Restarting {server} to apply changes"))
     } else {
-        (NO_STEP, format!("Stopping {server}, which is not a member of the cluster"))
+        StepMessage::new(
+            NO_STEP,
+            format!("Stopping {server}, which is not a member of the cluster"),
+        )
     }
 }
 
@@ -96,8 +127,11 @@ fn describe_volume_deletion(server: Server, observation: &Observation) -> String
 pub(crate) fn messages_after(step: &Step) -> Vec<StepMessage> {
     match step {
         Step::Remove(server) => vec![
-            ("CommitNew", format!("The configuration that removes {server} is committed")),
-            ("LeaveJoint", format!("{server} has left the cluster")),
+            StepMessage::new(
+                "CommitNew",
+                format!("The configuration that removes {server} is committed"),
+            ),
+            StepMessage::new("LeaveJoint", format!("{server} has left the cluster")),
         ],
         _ => Vec::new(),
     }
@@ -109,13 +143,14 @@ fn record_change_messages(
     observation: &Observation,
 ) -> Vec<StepMessage> {
     let Some(old_record) = old_record else {
-        return vec![(NO_STEP, format!("Creating a cluster of {} servers", new_record.founders.0))];
+        let size = new_record.founder_ids().count();
+        return vec![StepMessage::new(NO_STEP, format!("Creating a cluster of {size} servers"))];
     };
     match (old_record.newcomer, new_record.newcomer) {
-        (None, Some(newcomer)) => vec![("AddLearner", describe_newcomer(newcomer))],
+        (None, Some(newcomer)) => vec![StepMessage::new("AddLearner", describe_newcomer(newcomer))],
         (Some(newcomer), None) => change_end_messages(newcomer.server, observation),
         _ if old_record.stage == Stage::Servers && new_record.stage == Stage::Founded => {
-            vec![(NO_STEP, "The cluster has elected its first leader".to_owned())]
+            vec![StepMessage::new(NO_STEP, "The cluster has elected its first leader".to_owned())]
         }
         _ => template_change_messages(old_record, new_record),
     }
@@ -133,13 +168,16 @@ fn describe_newcomer(Newcomer { server, replaces }: Newcomer) -> String {
 /// Returns what to report once a new server has been added or abandoned.
 fn change_end_messages(server: Server, observation: &Observation) -> Vec<StepMessage> {
     if !is_voter(server, observation) {
-        return vec![(NO_STEP, format!("{server} is no longer needed and will not be added"))];
+        return vec![StepMessage::new(
+            NO_STEP,
+            format!("{server} is no longer needed and will not be added"),
+        )];
     }
     vec![
-        ("CatchUp", format!("{server} has received all data")),
-        ("EnterJoint", format!("{server} has caught up: {JOINT_MAJORITY}")),
-        ("CommitNew", format!("The configuration that adds {server} is committed")),
-        ("LeaveJoint", format!("{server} is now a voter")),
+        StepMessage::new("CatchUp", format!("{server} has received all data")),
+        StepMessage::new("EnterJoint", format!("{server} has caught up: {JOINT_MAJORITY}")),
+        StepMessage::new("CommitNew", format!("The configuration that adds {server} is committed")),
+        StepMessage::new("LeaveJoint", format!("{server} is now a voter")),
     ]
 }
 
@@ -148,7 +186,7 @@ fn template_change_messages(old_record: &Record, new_record: &Record) -> Vec<Ste
     for (server, new) in &new_record.templates {
         if old_record.templates.get(server).is_some_and(|old| old != new) {
             let text = format!("Updating {server} to image {} and the current settings", new.image);
-            messages.push(("Restart", text));
+            messages.push(StepMessage::new("Restart", text));
         }
     }
     messages
@@ -157,19 +195,28 @@ fn template_change_messages(old_record: &Record, new_record: &Record) -> Vec<Ste
 fn wait_message(wait_reason: &WaitReason, record: Option<&Record>) -> StepMessage {
     match wait_reason {
         WaitReason::Volume(server) => {
-            (NO_STEP, format!("Waiting for {server}'s volume to be deleted"))
+            StepMessage::new(NO_STEP, format!("Waiting for {server}'s volume to be deleted"))
         }
-        WaitReason::Pod(server) => (NO_STEP, format!("Waiting for {server} to stop")),
-        WaitReason::Starting(server) => {
-            (startup_step_name(*server, record), format!("Waiting for {server} to become ready"))
+        WaitReason::Pod(server) => {
+            StepMessage::new(NO_STEP, format!("Waiting for {server} to stop"))
         }
+        WaitReason::Starting(server) => StepMessage::new(
+            startup_step_name(*server, record),
+            format!("Waiting for {server} to become ready"),
+        ),
         WaitReason::CatchingUp(server) => {
-            ("CatchUp", format!("{server} is catching up and cannot vote yet"))
+            StepMessage::new("CatchUp", format!("{server} is catching up and cannot vote yet"))
         }
-        WaitReason::Change => ("EnterJoint", "A membership change is in progress".to_owned()),
-        WaitReason::Leader => (NO_STEP, "Waiting for the servers to elect a leader".to_owned()),
-        WaitReason::ImageCheck => ("CheckImage", "Checking the new image".to_owned()),
-        WaitReason::Backup => ("Backup", "A backup is in progress".to_owned()),
+        WaitReason::Change => {
+            StepMessage::new("EnterJoint", "A membership change is in progress".to_owned())
+        }
+        WaitReason::Leader => {
+            StepMessage::new(NO_STEP, "Waiting for the servers to elect a leader".to_owned())
+        }
+        WaitReason::ImageCheck => {
+            StepMessage::new("CheckImage", "Checking the new image".to_owned())
+        }
+        WaitReason::Backup => StepMessage::new("Backup", "A backup is in progress".to_owned()),
     }
 }
 

@@ -7,7 +7,7 @@ use crate::objects::Objects;
 use crate::observation::{Observation, read_record};
 use crate::plan::{DesiredState, Step, plan};
 use crate::refusal::StepRefusal;
-use crate::report::{NO_STEP, explain_problem, messages_after, messages_before};
+use crate::report::{NO_STEP, StepMessage, explain_problem, messages_after, messages_before};
 use crate::resource::RaftCluster;
 use crate::status::{Round, publish};
 use k8s_openapi::api::core::v1::Service;
@@ -108,7 +108,7 @@ impl RoundState {
 /// Manages one cluster until its resource is deleted.
 async fn manage(api: Api, name: String, uid: String) {
     let mut round_state = RoundState::default();
-    let mut last_error = String::new();
+    let mut last_error = None;
     loop {
         let result = match api.get::<RaftCluster>(&name).await {
             Ok(Some(mut cluster)) if cluster.uid().as_ref() == Some(&uid) => {
@@ -120,8 +120,10 @@ async fn manage(api: Api, name: String, uid: String) {
         };
 
         // Log an error once, not in every round.
-        let error = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
-        if error != last_error && !error.is_empty() {
+        let error = result.as_ref().err().map(ToString::to_string);
+        if error != last_error
+            && let Some(error) = &error
+        {
             tracing::warn!("{name}: {error}");
         }
         last_error = error;
@@ -137,7 +139,7 @@ async fn run_round_or_report(
 ) -> Result<Duration, StepError> {
     match run_round(api, cluster, round_state).await {
         Err(StepError::Refused(refusal)) => {
-            let message = (NO_STEP, refusal.message.clone());
+            let message = StepMessage::new(NO_STEP, refusal.message.clone());
             publish(api, cluster, None, message, Some(&refusal)).await?;
             Ok(STABLE_INTERVAL)
         }
@@ -148,18 +150,21 @@ async fn run_round_or_report(
 fn desired_state(cluster: &RaftCluster, objects: &Objects<'_>) -> Result<DesiredState, StepError> {
     let spec = &cluster.spec;
     let refuse = |reason| StepError::Refused(StepRefusal::general(reason));
-    let recover = spec.recover_from.as_ref().map(|server| server.parse()).transpose();
-    let recover = recover
-        .map_err(|_| refuse("spec.recoverFrom must be a server ID, for example s1".to_owned()))?;
-    match spec.mode_error() {
-        Some(error) => Err(refuse(error)),
-        None => Ok(DesiredState {
-            size: spec.replicas,
-            template: objects.template(),
-            backup: spec.backup,
-            recover,
-        }),
+    let recover = match &spec.recover_from {
+        Some(server) => Some(server.parse().map_err(|_| {
+            refuse("spec.recoverFrom must be a server ID, for example s1".to_owned())
+        })?),
+        None => None,
+    };
+    if let Some(error) = spec.mode_error() {
+        return Err(refuse(error));
     }
+    Ok(DesiredState {
+        size: spec.replicas,
+        template: objects.template(),
+        backup: spec.backup,
+        recover,
+    })
 }
 
 /// Creates the services and the disruption budget if they are missing. Returns the first refusal;
@@ -191,10 +196,11 @@ async fn create_services(
         result => results.push(result.map(drop)),
     }
 
-    match results.into_iter().collect() {
-        Ok(()) => Ok(None),
-        Err(StepError::Refused(refusal)) => Ok(Some(refusal)),
-        Err(error) => Err(error),
+    let first_error = results.into_iter().find_map(Result::err);
+    match first_error {
+        None => Ok(None),
+        Some(StepError::Refused(refusal)) => Ok(Some(refusal)),
+        Some(error) => Err(error),
     }
 }
 
@@ -275,14 +281,14 @@ async fn execute_and_report(
 ) -> Result<Duration, StepError> {
     let Round { observation, step } = round;
     let mut messages = messages_before(step, observation);
-    let (name, text) = messages
-        .last()
-        .cloned()
-        .unwrap_or((NO_STEP, "Updating the record of the servers".to_owned()));
+    let StepMessage { step_name, text } = match messages.last() {
+        Some(message) => message.clone(),
+        None => StepMessage::new(NO_STEP, "Updating the record of the servers".to_owned()),
+    };
 
     // Announce the step, unless it is a retry. While waiting, report the known problem instead.
     if let (Some(refusal), Step::Wait(_)) = (&refusal, step) {
-        messages = vec![(name, refusal.message.clone())];
+        messages = vec![StepMessage::new(step_name, refusal.message.clone())];
     }
     let is_retry = round_state.take_retry(step);
     if !is_retry {
@@ -316,7 +322,7 @@ async fn execute_and_report(
         (StepError::Refused(refusal), _) => (refusal.message.clone(), Some(refusal)),
         (error, _) => (format!("{text}. Cannot proceed yet: {error}"), refusal),
     };
-    publish(api, cluster, Some(round), (name, text), refusal.as_ref()).await?;
+    publish(api, cluster, Some(round), StepMessage::new(step_name, text), refusal.as_ref()).await?;
     round_state.failed_step = Some(step.clone());
     Ok(STABLE_INTERVAL)
 }

@@ -107,6 +107,7 @@ impl Servers {
     pub(crate) async fn join_token(&self, lifetime: Duration) -> Result<JoinToken, StepError> {
         self.request(async |node| {
             let token = node.join_token(context(), lifetime.as_secs()).await?;
+            // Report every refusal as `NoLeader`, which makes the request go on to the next server.
             Ok(token.map_err(|_| NodeError::NoLeader))
         })
         .await

@@ -12,6 +12,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
+/// Shown as the leader if there is none.
+const NO_LEADER: &str = "-";
+
 /// What the operator has observed and decided in one round.
 #[derive(Clone, Copy)]
 pub(crate) struct Round<'a> {
@@ -25,14 +28,14 @@ pub(crate) async fn publish(
     api: &Api,
     resource: &mut RaftCluster,
     round: Option<Round<'_>>,
-    (step, message): StepMessage,
+    StepMessage { step_name, text: message }: StepMessage,
     refusal: Option<&StepRefusal>,
 ) -> Result<(), StepError> {
     let old = resource.status.clone().unwrap_or_default();
     let mut status = Status {
         phase: "Stopped".to_owned(),
         mode: if is_lesson_mode() { &resource.spec.mode } else { SAFE_MODE }.to_owned(),
-        step: step.to_owned(),
+        step: step_name.to_owned(),
         observed_generation: resource.metadata.generation.unwrap_or_default(),
         message,
         ..old.clone()
@@ -40,11 +43,12 @@ pub(crate) async fn publish(
     if let Some(Round { observation, step }) = round {
         describe_servers(&mut status, observation, step);
     }
+    // A new resource has no status to take the leader from.
     if status.leader.is_empty() {
-        status.leader = NO_STEP.to_owned();
+        status.leader = NO_LEADER.to_owned();
     }
 
-    let has_leader = status.leader != NO_STEP;
+    let has_leader = status.leader != NO_LEADER;
     let (reason, refusal_message) =
         refusal.map_or(("CannotBeDone", ""), |refusal| (refusal.reason, &refusal.message));
     let warning = size_warning(resource.spec.replicas).unwrap_or_default();
@@ -61,14 +65,21 @@ pub(crate) async fn publish(
     }
     api.patch_status::<RaftCluster>(&resource.name_any(), &status).await?;
 
-    // A refusal is emitted only as a warning. The first condition, `Ready`, is not a warning.
+    // Emit a new message as a normal event, unless it is the refusal, which is a warning below.
     if status.message != old.message && status.message != refusal_message {
         let reason = if status.step == NO_STEP { &status.phase } else { &status.step };
         emit(api, resource, "Normal", reason, &status.message).await;
     }
-    for new in status.conditions[1..].iter().filter(|new| new.status == "True") {
-        if !old.conditions.iter().any(|old| old.kind == new.kind && old.message == new.message) {
-            emit(api, resource, "Warning", &new.reason, &new.message).await;
+
+    // Emit a warning for each problem that is new.
+    for condition in &status.conditions {
+        let is_problem = condition.kind != "Ready" && condition.status == "True";
+        let is_known = old
+            .conditions
+            .iter()
+            .any(|earlier| earlier.kind == condition.kind && earlier.message == condition.message);
+        if is_problem && !is_known {
+            emit(api, resource, "Warning", &condition.reason, &condition.message).await;
         }
     }
     resource.status = Some(status);
@@ -91,7 +102,7 @@ fn describe_servers(status: &mut Status, observation: &Observation, step: &Step)
     status.replicas = cluster.map_or(0, |cluster| cluster.voters.len());
     status.leader = match cluster.and_then(|cluster| cluster.leader) {
         Some(leader) => leader.to_string(),
-        None => String::new(),
+        None => NO_LEADER.to_owned(),
     };
     status.kept = retained_objects(observation);
 }
@@ -140,6 +151,7 @@ fn retained_objects(observation: &Observation) -> Vec<String> {
     objects
 }
 
+/// Returns a condition. It keeps its transition time from `old` if its status is unchanged.
 fn condition(old: &Status, kind: &str, is_true: bool, reason: &str, message: &str) -> Condition {
     let status = if is_true { "True" } else { "False" };
     let previous =

@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use crate::settings::{SETTINGS, Settings};
-use crate::sockets::{Socket, SocketError};
+use crate::sockets::{Resolved, Socket, SocketError};
 use raftlab_table::LEFT;
 use std::io::{self, Write};
 
@@ -31,7 +31,8 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
     let mut warnings = plan.warnings;
     for socket in plan.sockets.all().filter(|socket| socket.listen_address.is_host_name()) {
         match socket.resolve() {
-            Ok((_, warning)) => warnings.extend(warning),
+            Ok(Resolved { warning: Some(warning), .. }) => warnings.push(warning),
+            Ok(Resolved { warning: None, .. }) => {}
             Err(SocketError::Unavailable(reason)) => {
                 warnings.push(format!("{reason}; the server would wait for it"))
             }

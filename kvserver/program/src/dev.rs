@@ -145,9 +145,12 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
     print_banner(options, &servers, &ports);
     announce_leader(ports.http);
 
-    let all_exited = watch(&mut servers, &signals, &config);
+    let ending = supervise(&mut servers, &signals, &config);
     stop_servers(servers, &signals);
-    if all_exited { Err(Failure::failed("all servers have exited")) } else { Ok(()) }
+    match ending {
+        Ending::Signaled => Ok(()),
+        Ending::AllServersExited => Err(Failure::failed("all servers have exited")),
+    }
 }
 
 /// Checks that an existing cluster has as many servers as the options ask for.
@@ -211,11 +214,17 @@ fn lock(data: &Path) -> Result<File, Failure> {
     }
 }
 
-/// Waits until this program is stopped. Returns true if all servers exit first.
-fn watch(servers: &mut [Server], events: &mpsc::Receiver<()>, config: &Path) -> bool {
+/// Why the cluster stops.
+enum Ending {
+    Signaled,
+    AllServersExited,
+}
+
+/// Reports each server that exits, until a signal arrives or none is left.
+fn supervise(servers: &mut [Server], signals: &mpsc::Receiver<()>, config: &Path) -> Ending {
     loop {
-        match events.recv_timeout(Duration::from_millis(100)) {
-            Ok(()) | Err(RecvTimeoutError::Disconnected) => return false,
+        match signals.recv_timeout(Duration::from_millis(100)) {
+            Ok(()) | Err(RecvTimeoutError::Disconnected) => return Ending::Signaled,
             Err(RecvTimeoutError::Timeout) => {}
         }
         for server in servers.iter_mut().filter(|server| !server.exit_reported) {
@@ -233,7 +242,7 @@ fn watch(servers: &mut [Server], events: &mpsc::Receiver<()>, config: &Path) -> 
             }
         }
         if servers.iter().all(|server| server.exit_reported) {
-            return true;
+            return Ending::AllServersExited;
         }
     }
 }
@@ -358,12 +367,12 @@ fn print_banner(options: &Options, servers: &[Server], ports: &Ports) {
         ));
     }
 
-    let has_moved = |ports: &[u16], first: u16| {
+    let skips_ports = |ports: &[u16], first: u16| {
         ports.iter().zip(first..).any(|(port, expected)| *port != expected)
     };
-    if has_moved(&ports.peers, options.peers)
-        || has_moved(&ports.http, options.http)
-        || has_moved(&ports.etcd, options.etcd)
+    if skips_ports(&ports.peers, options.peers)
+        || skips_ports(&ports.http, options.http)
+        || skips_ports(&ports.etcd, options.etcd)
     {
         print_line("Some ports were already in use, so different ones were chosen.");
     }

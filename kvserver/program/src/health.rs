@@ -21,14 +21,22 @@ pub(crate) struct Response {
     body: String,
 }
 
+/// What is needed to reach a server that uses TLS.
+pub(crate) struct TlsTarget {
+    tls: Tls,
+    /// The server whose certificate is expected.
+    server: Server,
+}
+
 pub(crate) fn main(settings: &Settings, ready: bool) -> Result<(), Failure> {
     let plan = settings.plan().map_err(Failure::usage_errors)?;
     // Prefer the health socket, which never uses TLS.
     let (address, tls) = match (plan.sockets.health, plan.sockets.http) {
         (Some(socket), _) => (socket.listen_address.address, None),
-        (None, Some(socket)) => {
-            (socket.listen_address.address, plan.tls.map(|tls| (tls, plan.server.me)))
-        }
+        (None, Some(socket)) => (
+            socket.listen_address.address,
+            plan.tls.map(|tls| TlsTarget { tls, server: plan.server.me }),
+        ),
         (None, None) => {
             let reason =
                 "cannot check the server over HTTP, because api.listen and health.listen are off";
@@ -45,8 +53,8 @@ pub(crate) fn main(settings: &Settings, ready: bool) -> Result<(), Failure> {
     }
 }
 
-/// Sends a request to a server on this machine. `tls` also names the server to expect.
-pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::Result<Response> {
+/// Sends a request to a server on this machine.
+pub(crate) fn get(address: &str, path: &str, tls: Option<TlsTarget>) -> io::Result<Response> {
     let mut address = address.to_socket_addrs()?.next().ok_or_else(|| {
         io::Error::new(ErrorKind::NotFound, "the host name did not resolve to any address")
     })?;
@@ -66,13 +74,15 @@ pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::
 async fn connect_and_exchange(
     address: SocketAddr,
     path: &str,
-    tls: Option<(Tls, Server)>,
+    tls: Option<TlsTarget>,
 ) -> io::Result<String> {
     let socket = TcpStream::connect(address).await?;
     match tls {
         None => exchange(socket, path).await,
         // The server accepts its own certificate.
-        Some((tls, me)) => exchange(tls.connect(socket, &server_name(me)).await?, path).await,
+        Some(TlsTarget { tls, server }) => {
+            exchange(tls.connect(socket, &server_name(server)).await?, path).await
+        }
     }
 }
 

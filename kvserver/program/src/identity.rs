@@ -35,7 +35,7 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
         Failure::failed(format!("cannot store the certificates in {}: {error}", folder.display()))
     };
     let staging_dir = folder.with_extension("part");
-    // This comes first, so that an unusable directory does not use up the token.
+    // Create the directory first, so that an unusable one does not use up the token.
     create_private_folder(&staging_dir).map_err(to_failure)?;
 
     let mut id = settings.text("id").to_owned();
@@ -47,10 +47,12 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
         let requested_id = values::find(&id, &Default::default());
         let result =
             enroll(&token, requested_id, &values::split_list(settings.text("cluster.join")));
-        let (enrollment, local_ip) = result.inspect_err(|_| drop(fs::remove_dir(&staging_dir)))?;
-        write_new(&staging_dir.join("ca-key.pem"), &enrollment.authority_key.0, true)
-            .map_err(to_failure)?;
-        write_new(&staging_dir.join("ca.pem"), &enrollment.authority, false).map_err(to_failure)?;
+        if result.is_err() {
+            // The directory is still empty. If it cannot be removed, the next start replaces it.
+            let _ = fs::remove_dir(&staging_dir);
+        }
+        let (enrollment, local_ip) = result?;
+        store_authority(&staging_dir, &enrollment).map_err(to_failure)?;
         id = enrollment.server.to_string();
         name = enrollment.cluster;
         if address.is_empty() {
@@ -60,15 +62,21 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
         certificates::make(&staging_dir, &[], current_year()).map_err(to_failure)?;
     }
 
-    let id =
-        values::find(&id, &Default::default()).map_or_else(|| "s1".to_owned(), |id| id.to_string());
-    // Without `join`, a restart before the first contact would found a new cluster.
+    // Write the identity file. It includes `join`, because a restart before the first contact would
+    // otherwise found a new cluster.
+    let id = values::find(&id, &Default::default()).unwrap_or(Server(1)).to_string();
     let cluster =
         [("name", name.as_str()), ("address", &address), ("join", settings.text("cluster.join"))];
     write_new(&staging_dir.join(IDENTITY_FILE), &identity_yaml(&id, &cluster), false)
         .map_err(to_failure)?;
 
     move_into_place(&staging_dir, &folder).map_err(to_failure)
+}
+
+/// Writes the CA's key, which only its owner may read, and then the CA's certificate.
+fn store_authority(folder: &Path, enrollment: &Enrollment) -> io::Result<()> {
+    write_new(&folder.join("ca-key.pem"), &enrollment.authority_key.0, true)?;
+    write_new(&folder.join("ca.pem"), &enrollment.authority, false)
 }
 
 /// Returns the text of the identity file. Omits the `cluster` settings that are empty.
@@ -136,12 +144,15 @@ async fn present_token(
             match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                 Ok(result) => return Ok(result),
                 Err(error) => {
-                    all_refused &= error.kind() == ErrorKind::PermissionDenied;
+                    if error.kind() != ErrorKind::PermissionDenied {
+                        all_refused = false;
+                    }
                     reasons.push(format!("cannot join through {server}: {error}"));
                 }
             }
         }
 
+        // A refusal is final, so retry only if some server has failed for another reason.
         if all_refused {
             return Err(Failure::usage_errors(reasons));
         }
@@ -220,8 +231,11 @@ impl Certificates {
     pub(crate) fn start_renewal(self) -> Result<(), Failure> {
         let to_failure =
             |error| Failure::failed(format!("cannot issue this server's certificates: {error}"));
-        // What is wrong with an operator's files is reported when the settings are checked.
-        if let (Err(error), Certificates::Managed { .. }) = (self.update(), &self) {
+        // Ignore an error with an operator's files, because checking the settings reports it.
+        let result = self.update();
+        if let Err(error) = result
+            && matches!(self, Certificates::Managed { .. })
+        {
             return Err(to_failure(error));
         }
         thread::Builder::new()

@@ -12,7 +12,8 @@ const UNLIMITED: u64 = 1 << 62;
 pub(crate) fn default_quota() -> Option<u64> {
     let mut limits = cgroup_limits(|path| std::fs::read_to_string(path).ok());
     limits.extend(resource_limits());
-    Some(limits.into_iter().filter(|limit| *limit < UNLIMITED).min()? / LIMIT_PER_QUOTA)
+    let lowest_limit = limits.into_iter().filter(|limit| *limit < UNLIMITED).min()?;
+    Some(lowest_limit / LIMIT_PER_QUOTA)
 }
 
 /// Under `ulimit -v`, starts this program again with a setting that glibc reads only at startup.
@@ -49,8 +50,8 @@ fn resource_limits() -> Option<u64> {
 
 /// Returns the limits of the process's control groups and of their parents. See cgroups(7) and
 /// `proc_pid_mountinfo(5)`.
-fn cgroup_limits(read: impl Fn(&Path) -> Option<String>) -> Vec<u64> {
-    let read = |path: &Path| read(path).unwrap_or_default();
+fn cgroup_limits(try_read: impl Fn(&Path) -> Option<String>) -> Vec<u64> {
+    let read = |path: &Path| try_read(path).unwrap_or_default();
     let groups = read(Path::new("/proc/self/cgroup"));
     let mounts = read(Path::new("/proc/self/mountinfo"));
 
@@ -65,7 +66,9 @@ fn cgroup_limits(read: impl Fn(&Path) -> Option<String>) -> Vec<u64> {
                     limits.push(limit);
                 }
             }
-            limits.extend(inherited_limit(&read(&folder.join("memory.stat"))));
+            if let Some(limit) = inherited_limit(&read(&folder.join("memory.stat"))) {
+                limits.push(limit);
+            }
         }
     }
     limits
@@ -90,7 +93,7 @@ struct ControlGroup {
 /// `/proc/self/mountinfo`, and `groups` is `/proc/self/cgroup`.
 fn find_group(mount: &str, groups: &str) -> Option<ControlGroup> {
     // The line ends with ` - TYPE SOURCE OPTIONS`. In v2, the controller has no name.
-    let (mount, file_system) = mount.split_once(" - ")?;
+    let (mount_fields, file_system) = mount.split_once(" - ")?;
     let controller = match file_system.split(' ').collect::<Vec<_>>()[..] {
         ["cgroup2", ..] => "",
         ["cgroup", _, options] if options.split(',').any(|option| option == "memory") => "memory",
@@ -98,8 +101,9 @@ fn find_group(mount: &str, groups: &str) -> Option<ControlGroup> {
     };
     let group = group_of(controller, groups)?;
 
-    // It starts with `ID PARENT DEVICE ROOT MOUNT_POINT`. The mount shows the groups below ROOT.
-    let mut fields = mount.split(' ').skip(3);
+    // The line starts with `ID PARENT DEVICE ROOT MOUNT_POINT`. The mount shows the groups below
+    // ROOT.
+    let mut fields = mount_fields.split(' ').skip(3);
     let root = unescape(fields.next()?);
     let mount_point = unescape(fields.next()?);
     let path = Path::new(group).strip_prefix(root).ok()?.to_owned();

@@ -32,13 +32,13 @@ pub(crate) fn main(settings: &Settings, confirmed: bool) -> Result<(), Failure> 
 /// Explains what has been recovered, what may be missing, and what to do next.
 fn describe(me: Server, report: RecoveryReport) -> String {
     let RecoveryReport { keys, last_index, commit_index, previous_voters } = report;
-    let mut report = format!(
+    let mut text = format!(
         "{me} is now a new cluster with {keys} keys, recovered from the log up to entry \
          {last_index}.\n"
     );
     let uncommitted_count = last_index.saturating_sub(commit_index);
     if uncommitted_count > 0 {
-        report += &format!(
+        text += &format!(
             "{me} did not know whether the last {uncommitted_count} entries were committed. They \
              are committed now, even if clients were told that the outcome is unknown.\n"
         );
@@ -46,7 +46,7 @@ fn describe(me: Server, report: RecoveryReport) -> String {
 
     let others: Vec<String> =
         previous_voters.iter().filter(|server| **server != me).map(ToString::to_string).collect();
-    report += &match &others[..] {
+    text += &match &others[..] {
         [] => "There were no other servers, so nothing is missing.\n".to_owned(),
         others => format!(
             "Writes that {} acknowledged after entry {last_index} may be missing; they cannot be \
@@ -56,5 +56,5 @@ fn describe(me: Server, report: RecoveryReport) -> String {
             others.join(", ")
         ),
     };
-    report
+    text
 }

@@ -11,13 +11,20 @@ use std::path::Path;
 /// How many bytes at the start of a file are enough to recognize its format.
 const SIGNATURE_BYTES: u64 = 32;
 
-/// The first bytes of files that contain a backup, and the command that extracts it.
-const ARCHIVE_FORMATS: [(&[u8], &str); 5] = [
-    (b"age-encryption.org/", "age --decrypt --identity KEY"),
-    (b"-----BEGIN AGE ", "age --decrypt --identity KEY"),
-    (b"\x1f\x8b", "gunzip --stdout"),
-    (b"\x28\xb5\x2f\xfd", "unzstd --stdout"),
-    (b"\xfd7zXZ", "unxz --stdout"),
+/// An encrypted or compressed format in which a backup may be stored.
+struct ArchiveFormat {
+    /// The first bytes of such a file.
+    signature: &'static [u8],
+    /// The command that extracts the backup.
+    command: &'static str,
+}
+
+const ARCHIVE_FORMATS: [ArchiveFormat; 5] = [
+    ArchiveFormat { signature: b"age-encryption.org/", command: "age --decrypt --identity KEY" },
+    ArchiveFormat { signature: b"-----BEGIN AGE ", command: "age --decrypt --identity KEY" },
+    ArchiveFormat { signature: b"\x1f\x8b", command: "gunzip --stdout" },
+    ArchiveFormat { signature: b"\x28\xb5\x2f\xfd", command: "unzstd --stdout" },
+    ArchiveFormat { signature: b"\xfd7zXZ", command: "unxz --stdout" },
 ];
 
 /// Verifies a backup, and returns its data.
@@ -35,8 +42,8 @@ fn open(file: &Path, bump_revision: bool) -> io::Result<Box<dyn Read>> {
         Box::new(File::open(file)?)
     };
 
-    // A backup is kept in memory, because it may have been decrypted and must not reach a temporary
-    // file. Anything else is refused by its first bytes.
+    // Read a stream into memory, because it may have been decrypted and must not reach a temporary
+    // file. If it is not a backup, its first bytes are enough for `verify` to refuse it.
     let mut bytes = Vec::new();
     (&mut stream).take(SIGNATURE_BYTES).read_to_end(&mut bytes)?;
     if backup::has_header(&bytes) || is_etcd_snapshot(&bytes) {
@@ -52,7 +59,8 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
     if bytes.is_empty() {
         return Err(io::Error::other("it is empty. Check the command that produced it"));
     }
-    if let Some((_, command)) = ARCHIVE_FORMATS.iter().find(|(start, _)| bytes.starts_with(start)) {
+    let archive = ARCHIVE_FORMATS.iter().find(|format| bytes.starts_with(format.signature));
+    if let Some(ArchiveFormat { command, .. }) = archive {
         return Err(io::Error::other(format!(
             "it is encrypted or compressed. Run `{command} FILE | kvserver restore -`"
         )));

@@ -29,6 +29,8 @@ pub(crate) fn main(
 ) -> Result<(), Failure> {
     let mut settings = load()?;
     if settings.needs_identity() {
+        // Check the settings before a token is used up. Load them again afterwards, because the
+        // identity adds to them.
         settings.plan().map_err(Failure::usage_errors)?;
         identity::create(&settings)?;
         settings = load()?;
@@ -39,7 +41,8 @@ pub(crate) fn main(
     }
 
     if settings.has_identity() {
-        // This is how `kv` finds the server on its machine. It is only a convenience.
+        // Write the address where `kv` on this machine looks for it. This is only a convenience, so
+        // ignore an error.
         let address = settings.text_or("cluster.address", "127.0.0.1:7001");
         let _ = std::fs::write(
             settings.identity_folder().with_file_name("servers"),
@@ -66,8 +69,9 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     // Open the sockets first, so nothing is written to disk if a port is in use.
     let Some(mut listeners) = open(&plan, &sender, &events)? else { return Ok(()) };
 
-    // With `kvserver dev`, the user is in the same container, so there is no need to warn.
-    if !until_stdin_closes
+    // Warn if HTTP is unreachable outside a container. Users of `kvserver dev` are inside.
+    let is_dev_server = until_stdin_closes;
+    if !is_dev_server
         && let Some(server) = &listeners.http
         && let Some(warning) = system::container_warning(server.address())
     {

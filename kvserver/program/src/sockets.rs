@@ -41,10 +41,16 @@ pub(crate) enum SocketError {
     Denied(String),
 }
 
+/// The result of resolving a socket's address.
+pub(crate) struct Resolved {
+    addresses: Vec<SocketAddr>,
+    /// Set if other machines could change keys through the socket without a certificate.
+    pub(crate) warning: Option<String>,
+}
+
 impl Socket {
-    /// Resolves the address. Returns the result and an optional warning. Blocks while a name is
-    /// being resolved.
-    pub(crate) fn resolve(&self) -> Result<(Vec<SocketAddr>, Option<String>), SocketError> {
+    /// Resolves the address. Blocks while a name is being resolved.
+    pub(crate) fn resolve(&self) -> Result<Resolved, SocketError> {
         let Socket { name, listen_address: ListenAddress { address, .. }, is_unprotected } = self;
         let addresses = self.listen_address.resolve().map_err(|error| match error.kind() {
             ErrorKind::PermissionDenied => SocketError::Invalid(format!(
@@ -58,17 +64,19 @@ impl Socket {
         })?;
         let is_exposed =
             *is_unprotected && addresses.iter().any(|address| !address.ip().is_loopback());
-        let warning = is_exposed.then(|| {
-            format!(
-                "{name} is {address}: anyone who can reach it can read and change every key, and \
-                 traffic is not encrypted"
-            )
-        });
-        Ok((addresses, warning))
+        if !is_exposed {
+            return Ok(Resolved { addresses, warning: None });
+        }
+        let warning = format!(
+            "{name} is {address}: anyone who can reach it can read and change every key, and \
+             traffic is not encrypted"
+        );
+        Ok(Resolved { addresses, warning: Some(warning) })
     }
 
-    fn try_to_listen(&self) -> Result<(TcpListener, Option<String>), SocketError> {
-        let (addresses, warning) = self.resolve()?;
+    /// Makes one attempt to open the socket, and logs a warning if that exposes the keys.
+    fn try_to_listen(&self) -> Result<TcpListener, SocketError> {
+        let Resolved { addresses, warning } = self.resolve()?;
         let socket = TcpListener::bind(&addresses[..]).map_err(|error| {
             let name = self.name;
             let address = &self.listen_address.address;
@@ -82,7 +90,14 @@ impl Socket {
                 _ => SocketError::Denied(format!("cannot listen on {address} ({name}): {error}")),
             }
         })?;
-        Ok((socket, warning))
+
+        // For an IP address, the warning was logged with those about the settings.
+        if self.listen_address.is_host_name()
+            && let Some(warning) = warning
+        {
+            tracing::warn!("{warning}");
+        }
+        Ok(socket)
     }
 
     /// Opens the socket as soon as possible.
@@ -91,15 +106,7 @@ impl Socket {
         let mut last_warning = String::new();
         loop {
             let reason = match self.try_to_listen() {
-                Ok((socket, warning)) => {
-                    // For an IP address, the warning has already been logged.
-                    if self.listen_address.is_host_name()
-                        && let Some(warning) = warning
-                    {
-                        tracing::warn!("{warning}");
-                    }
-                    return Ok(socket);
-                }
+                Ok(socket) => return Ok(socket),
                 Err(SocketError::Invalid(reason)) => return Err(Failure::usage(reason)),
                 Err(SocketError::Denied(reason)) => return Err(Failure::failed(reason)),
                 Err(SocketError::InUse(reason)) if start.elapsed() >= PORT_IN_USE_TIMEOUT => {

@@ -12,10 +12,13 @@ const RESERVED_FILES: usize = 1_000;
 /// health checks. Returns the number of connections that the limit allows, and a warning if that is
 /// fewer than `requested`. A server that cannot open its next log file would have to stop.
 pub(crate) fn reserve_connections(requested: usize) -> (usize, Option<String>) {
-    let files = raise_file_limit(2 * requested + RESERVED_FILES);
-    if files >= 2 * requested + RESERVED_FILES {
+    let required_files = 2 * requested + RESERVED_FILES;
+    let files = raise_file_limit(required_files);
+    if files >= required_files {
         return (requested, None);
     }
+
+    // Give HTTP and health checks a quarter of the files each, which leaves half for the rest.
     let connections = requested.min(files / 4).max(1);
     let warning = format!(
         "the limit of {files} open files is too low for {requested} HTTP connections \

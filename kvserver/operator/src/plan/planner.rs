@@ -62,13 +62,13 @@ impl Situation<'_> {
         if self.record.stage == Stage::Founded {
             return None;
         }
-        for founder in (1..=self.record.founders.0).map(Server) {
+        for founder in self.record.founder_ids() {
             if let Some(step) = self.prepare_founder_volume(founder) {
                 return Some(step);
             }
         }
         if self.record.stage == Stage::Volumes {
-            return Some(self.write(|record| record.stage = Stage::Servers));
+            return Some(self.write_record(|record| record.stage = Stage::Servers));
         }
         None
     }
@@ -87,7 +87,7 @@ impl Situation<'_> {
 
     /// Returns the step that removes a server's volume from the record.
     fn forget_volume(&self, server: Server) -> Step {
-        self.write(|record| {
+        self.write_record(|record| {
             record.volumes.remove(&server);
         })
     }
@@ -103,7 +103,7 @@ impl Situation<'_> {
                 self.stop(server).unwrap_or(Step::DeleteVolume(server))
             }
             Some(_) if self.has_volume(server) => return None,
-            Some(volume) => self.write(|record| {
+            Some(volume) => self.write_record(|record| {
                 record.volumes.insert(server, volume.uid.clone());
             }),
         })
@@ -131,12 +131,12 @@ impl Situation<'_> {
             if self.desired.recover == Some(server) {
                 return None;
             }
-            return Some(self.write(|record| record.recovery = None));
+            return Some(self.write_record(|record| record.recovery = None));
         }
         if self.observed.recovered {
             // The other volumes contain the previous cluster's data. They are kept but no longer
             // belong to any server.
-            return Some(self.write(|record| {
+            return Some(self.write_record(|record| {
                 record.volumes.retain(|other, _| *other == server);
                 record.stage = Stage::Founded;
                 record.newcomer = None;
@@ -157,12 +157,18 @@ impl Situation<'_> {
             return None;
         }
 
-        let majority_lost = self.lost_voters().len() * 2 >= self.voters().len().max(1);
-        if self.cluster.leader.is_none() && majority_lost && self.has_volume(server) {
-            Some(self.write(|record| record.recovery = Some(Recovery { server, done: false })))
+        if self.cluster.leader.is_none() && self.is_majority_lost() && self.has_volume(server) {
+            let recovery = Recovery { server, done: false };
+            Some(self.write_record(|record| record.recovery = Some(recovery)))
         } else {
             Some(Step::Stop(Problem::NothingToRecover))
         }
+    }
+
+    /// Whether so many voters have lost their volumes that the others cannot form a majority.
+    fn is_majority_lost(&self) -> bool {
+        let lost_count = self.lost_voters().len();
+        lost_count > 0 && lost_count * 2 >= self.voters().len()
     }
 
     /// Abandons the new server if it is no longer needed or cannot join.
@@ -178,17 +184,20 @@ impl Situation<'_> {
         if replaces.is_some_and(|replaced| self.is_member(replaced)) {
             staying_voters -= 1;
         }
-        if !is_unusable && staying_voters < usize::from(self.desired.size) {
+        let is_needed = staying_voters < usize::from(self.desired.size);
+        if is_needed && !is_unusable {
             return None;
         }
 
         // Stop the server before forgetting it. While it is running, the cluster may still add it.
-        Some(self.stop(server).unwrap_or_else(|| self.write(|record| record.newcomer = None)))
+        if let Some(step) = self.stop(server) {
+            return Some(step);
+        }
+        Some(self.write_record(|record| record.newcomer = None))
     }
 
     /// Starts every server that belongs to the cluster and still has its volume.
     fn start_servers(&self) -> Option<Step> {
-        let newcomer = self.record.newcomer;
         let server = self.record.volumes.keys().copied().find(|server| {
             let is_in_cluster = self.cluster.leader.is_none() || !self.has_left(*server);
             is_in_cluster
@@ -199,8 +208,10 @@ impl Situation<'_> {
         let start = if server <= self.record.founders {
             StartMode::Bootstrap(self.record.founders)
         } else {
-            let replaces = newcomer.filter(|newcomer| newcomer.server == server);
-            StartMode::Join(replaces.and_then(|newcomer| newcomer.replaces))
+            match self.record.newcomer {
+                Some(newcomer) if newcomer.server == server => StartMode::Join(newcomer.replaces),
+                _ => StartMode::Join(None),
+            }
         };
         Some(Step::CreatePod(server, start))
     }
@@ -209,14 +220,14 @@ impl Situation<'_> {
     fn await_leader(&self) -> Option<Step> {
         if self.cluster.leader.is_some() {
             if self.record.stage == Stage::Servers {
-                return Some(self.write(|record| record.stage = Stage::Founded));
+                return Some(self.write_record(|record| record.stage = Stage::Founded));
             }
             return None;
         }
 
         let voters = self.voters();
         let lost = self.lost_voters();
-        if !lost.is_empty() && lost.len() * 2 >= voters.len() {
+        if self.is_majority_lost() {
             let survivors = voters.into_iter().filter(|voter| !lost.contains(voter)).collect();
             return Some(Step::Stop(Problem::MajorityLost(survivors)));
         }
@@ -245,7 +256,7 @@ impl Situation<'_> {
             return Some(Step::Wait(WaitReason::Change));
         }
         if self.cluster.voters.contains(&server) {
-            return Some(self.write(|record| record.newcomer = None));
+            return Some(self.write_record(|record| record.newcomer = None));
         }
         if !self.record.volumes.contains_key(&server) {
             return self.provide_volume(server);
@@ -254,7 +265,7 @@ impl Situation<'_> {
             return Some(Step::Wait(WaitReason::Starting(server)));
         }
         // The server being replaced may still be the leader as long as it has its volume.
-        let transfer = replaces.and_then(|replaced| self.hand_over(replaced));
+        let transfer = replaces.and_then(|replaced| self.transfer_leadership(replaced));
         Some(transfer.unwrap_or(Step::Join(server, replaces)))
     }
 
@@ -264,7 +275,7 @@ impl Situation<'_> {
         if self.cluster.voters.len() > usize::from(self.desired.size) {
             return Some(self.remove(lost));
         }
-        Some(self.hand_over(lost).unwrap_or_else(|| self.reserve_newcomer(Some(lost))))
+        Some(self.transfer_leadership(lost).unwrap_or_else(|| self.reserve_newcomer(Some(lost))))
     }
 
     /// Adds or removes one server if the cluster does not have the desired size.
@@ -288,17 +299,18 @@ impl Situation<'_> {
 
     /// Records the next unused ID as the server to add.
     fn reserve_newcomer(&self, replaces: Option<Server>) -> Step {
-        let Some(server) = self.record.last_id.0.checked_add(1).map(Server) else {
+        let Server(last_id) = self.record.last_id;
+        let Some(server) = last_id.checked_add(1).map(Server) else {
             return Step::Stop(Problem::NoIds);
         };
-        self.write(|record| {
+        self.write_record(|record| {
             record.last_id = server;
             record.newcomer = Some(Newcomer { server, replaces });
         })
     }
 
     fn remove(&self, server: Server) -> Step {
-        self.hand_over(server).unwrap_or(Step::Remove(server))
+        self.transfer_leadership(server).unwrap_or(Step::Remove(server))
     }
 
     /// Returns whether a server has left the cluster and is not about to join.
@@ -308,14 +320,15 @@ impl Situation<'_> {
 
     /// Stops servers that have left the cluster, and then deletes their volumes.
     fn clean_up(&self) -> Option<Step> {
+        // Stop the pods.
         for (&server, pod) in &self.observed.pods {
             if self.has_left(server) && !pod.terminating {
                 return Some(Step::DeletePod(server));
             }
         }
 
-        // An unrecorded volume that a pod has used may hold the only copy of some data, so it is
-        // kept.
+        // Delete unrecorded volumes, but only unused ones: one that a pod has used may hold the
+        // only copy of some data.
         for (&server, volume) in &self.observed.volumes {
             if volume.unused
                 && !volume.terminating
@@ -327,6 +340,7 @@ impl Situation<'_> {
             }
         }
 
+        // Once a server's pod is gone, delete its recorded volume, and then forget it.
         for &server in self.record.volumes.keys() {
             if !self.has_left(server) || self.pod(server).is_some() {
                 continue;

@@ -17,7 +17,7 @@ pub(super) struct Situation<'a> {
 impl Situation<'_> {
     /// Returns the step that changes the record. Exactly the servers with a volume then have a
     /// template.
-    pub(super) fn write(&self, change: impl FnOnce(&mut Record)) -> Step {
+    pub(super) fn write_record(&self, change: impl FnOnce(&mut Record)) -> Step {
         let mut record = self.record.clone();
         change(&mut record);
         record.templates.retain(|server, _| record.volumes.contains_key(server));
@@ -100,7 +100,7 @@ impl Situation<'_> {
     /// Returns the known voters.
     pub(super) fn voters(&self) -> BTreeSet<Server> {
         if self.cluster.voters.is_empty() && self.record.stage == Stage::Servers {
-            (1..=self.record.founders.0).map(Server).collect()
+            self.record.founder_ids().collect()
         } else {
             self.cluster.voters.clone()
         }
@@ -111,7 +111,7 @@ impl Situation<'_> {
     }
 
     /// Transfers leadership if this server is the leader and another one can take over.
-    pub(super) fn hand_over(&self, from: Server) -> Option<Step> {
+    pub(super) fn transfer_leadership(&self, from: Server) -> Option<Step> {
         if self.cluster.leader != Some(from) {
             return None;
         }
@@ -120,8 +120,10 @@ impl Situation<'_> {
             |server: &Server| *server != from && self.has_volume(*server) && self.is_ready(*server);
         // Prefer a server that is already up to date, so that leadership is not transferred again.
         let others = self.cluster.voters.iter().copied().filter(is_eligible);
-        let to = others
-            .min_by_key(|server| (*self.template(*server) != self.desired.template, *server))?;
+        let to = others.min_by_key(|server| {
+            let is_outdated = *self.template(*server) != self.desired.template;
+            (is_outdated, *server)
+        })?;
         Some(Step::Transfer { from, to })
     }
 }

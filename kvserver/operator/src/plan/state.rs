@@ -49,6 +49,14 @@ pub struct Record {
     pub recovery: Option<Recovery>,
 }
 
+impl Record {
+    /// Returns the initial members.
+    pub(crate) fn founder_ids(&self) -> impl Iterator<Item = Server> + use<> {
+        let Server(last_founder) = self.founders;
+        (1..=last_founder).map(Server)
+    }
+}
+
 /// The creation of a new cluster from one server's volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Recovery {

@@ -13,7 +13,8 @@ impl Situation<'_> {
         if self.record.templates.keys().eq(self.record.volumes.keys()) {
             return None;
         }
-        Some(self.write(|_| {}))
+        // Every write fills in the missing templates.
+        Some(self.write_record(|_| {}))
     }
 
     pub(super) fn failure(&self, server: Server) -> Option<Failure> {
@@ -72,7 +73,8 @@ impl Situation<'_> {
             && (runnable_count * 2 <= size || self.record.stage == Stage::Servers)
     }
 
-    /// If other servers already have a change, it must have worked for one of them.
+    /// Whether a server may go from the `old` template to the `new` one: either no server has the
+    /// changed image or settings yet, or one that has them is running.
     fn is_change_viable(&self, old: &Template, new: &Template) -> bool {
         let mut is_untried = true;
         for server in self.servers_with_volumes() {
@@ -99,12 +101,12 @@ impl Situation<'_> {
             return Some(Step::Wait(WaitReason::Pod(stopping_voter)));
         }
 
-        // Restart a server whose turn has begun.
+        // Restart a server that has been assigned the desired template but does not run it yet.
         let is_assigned = |server: Server| *self.template(server) == self.desired.template;
         if let Some(next) =
             voters().find(|server| is_assigned(*server) && self.needs_restart(*server))
         {
-            return Some(self.hand_over(next).unwrap_or_else(|| self.restart(next)));
+            return Some(self.transfer_leadership(next).unwrap_or_else(|| self.restart(next)));
         }
 
         // Wait until the updated servers are ready and the others have started. A server that fails
@@ -118,15 +120,12 @@ impl Situation<'_> {
             return Some(Step::Wait(WaitReason::Starting(starting_voter)));
         }
 
-        // An interrupted turn is finished first. Unhealthy servers come next, and the leader last.
+        // Choose the next server: first one whose earlier restart was interrupted, then those that
+        // are not running or not ready, and the leader last.
         let next = voters().filter(|server| !is_assigned(*server)).min_by_key(|server| {
+            let matches_record = !self.needs_restart(*server);
             let is_leader = Some(*server) == self.cluster.leader;
-            (
-                !self.needs_restart(*server),
-                self.is_running(*server),
-                self.is_ready(*server),
-                is_leader,
-            )
+            (matches_record, self.is_running(*server), self.is_ready(*server), is_leader)
         })?;
         Some(self.assign(next, self.desired.template.clone()))
     }
@@ -151,11 +150,12 @@ impl Situation<'_> {
                 }
             }
         }
-        self.write(|record| {
+        self.write_record(|record| {
             record.templates.insert(server, template);
         })
     }
 
+    /// Stops a server. With fewer than three voters, that interrupts the cluster.
     fn restart(&self, server: Server) -> Step {
         if self.cluster.voters.len() > 2 {
             Step::DeletePod(server)

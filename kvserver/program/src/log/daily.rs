@@ -21,13 +21,14 @@ use tracing_appender::rolling::{RollingFileAppender, Rotation};
 /// dropped last; dropping it blocks until everything has been flushed.
 pub(crate) fn open(folder: PathBuf, days: usize) -> io::Result<(NonBlocking, WorkerGuard)> {
     let file = open_appender(&folder, days)?;
-    let log = DailyLog { folder, days, file, day: day(SystemTime::now()), error_reported: false };
+    let log =
+        DailyLog { folder, days, file, day: day_number(SystemTime::now()), error_reported: false };
     Ok(tracing_appender::non_blocking(log))
 }
 
 fn open_appender(folder: &Path, days: usize) -> io::Result<RollingFileAppender> {
     fs::create_dir_all(folder)?;
-    let oldest_day = day(SystemTime::now()).saturating_sub(days as u64);
+    let oldest_day = day_number(SystemTime::now()).saturating_sub(days as u64);
     for file in fs::read_dir(folder).into_iter().flatten().flatten() {
         let is_expired =
             file.file_name().to_str().and_then(day_in_name).is_some_and(|day| day < oldest_day);
@@ -41,14 +42,14 @@ fn open_appender(folder: &Path, days: usize) -> io::Result<RollingFileAppender> 
 }
 
 /// Returns the number of days since the Unix epoch.
-fn day(time: SystemTime) -> u64 {
+fn day_number(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / (24 * 3600)
 }
 
 /// Returns the day of a log file, or `None` if the server does not write files with this name.
 fn day_in_name(name: &str) -> Option<u64> {
     let date = name.strip_suffix(".log").filter(|date| date.len() == "2026-01-31".len())?;
-    humantime::parse_rfc3339(&format!("{date}T00:00:00Z")).ok().map(day)
+    humantime::parse_rfc3339(&format!("{date}T00:00:00Z")).ok().map(day_number)
 }
 
 struct DailyLog {
@@ -63,7 +64,7 @@ struct DailyLog {
 
 impl DailyLog {
     fn try_write(&mut self, line: &[u8]) -> io::Result<()> {
-        let today = day(SystemTime::now());
+        let today = day_number(SystemTime::now());
         // Reopen the file on a new day, which deletes expired files, or if the directory is gone.
         let is_new_day = self.day != today;
         self.day = today;

@@ -7,7 +7,7 @@ use tracing::Level;
 
 /// Whether standard error is connected to the journal rather than to a terminal or a file.
 static IS_JOURNAL: LazyLock<bool> =
-    LazyLock::new(|| stream().is_some_and(|stream| stream == journal_stream()));
+    LazyLock::new(|| stderr_stream().is_some_and(|stream| stream == journal_stream()));
 
 /// Returns the line prefix for this log level.
 pub(super) fn priority(level: Level) -> &'static str {
@@ -27,7 +27,7 @@ fn journal_stream() -> String {
 
 /// Returns the device and inode of standard error.
 #[cfg(unix)]
-fn stream() -> Option<String> {
+fn stderr_stream() -> Option<String> {
     use std::os::fd::AsFd;
     use std::os::unix::fs::MetadataExt;
     let descriptor = std::io::stderr().as_fd().try_clone_to_owned().ok()?;
@@ -36,6 +36,6 @@ fn stream() -> Option<String> {
 }
 
 #[cfg(not(unix))]
-fn stream() -> Option<String> {
+fn stderr_stream() -> Option<String> {
     None
 }

@@ -25,17 +25,41 @@ use tracing_subscriber::registry::LookupSpan;
 pub(crate) struct Settings {
     /// The minimum severity.
     pub(crate) level: LevelFilter,
-    /// The directory for log files, and the number of previous days to keep.
-    pub(crate) folder: Option<(PathBuf, usize)>,
+    /// Where to write log files, if at all.
+    pub(crate) folder: Option<Folder>,
     /// Whether each line is a JSON object.
     pub(crate) json: bool,
     /// Whether audit records are logged at any level.
     pub(crate) audit: bool,
 }
 
+/// A directory for log files.
+#[derive(Debug)]
+pub(crate) struct Folder {
+    pub(crate) path: PathBuf,
+    /// The number of previous days to keep.
+    pub(crate) days: usize,
+}
+
+/// The writer for the files in a [`Folder`].
+struct LogFile {
+    writer: NonBlocking,
+    /// Flushes the remaining lines when it is dropped, which must happen after `writer`.
+    _guard: WorkerGuard,
+}
+
+impl LogFile {
+    fn open(Folder { path, days }: &Folder) -> Result<LogFile, Failure> {
+        let (writer, guard) = daily::open(path.clone(), *days).map_err(|error| {
+            Failure::failed(format!("cannot write the log to {}: {error}", path.display()))
+        })?;
+        Ok(LogFile { writer, _guard: guard })
+    }
+}
+
 /// The active log. Dropping it flushes all remaining lines.
 pub(crate) struct Log {
-    file: Option<(NonBlocking, WorkerGuard)>,
+    file: Option<LogFile>,
     json: bool,
 }
 
@@ -43,7 +67,7 @@ impl Log {
     /// Writes the exit reason to the log directory. The program prints it to standard error
     /// separately.
     pub(crate) fn log_failure(&mut self, Failure { messages, .. }: &Failure) {
-        let Some((file, _)) = &mut self.file else { return };
+        let Some(LogFile { writer: file, .. }) = &mut self.file else { return };
         for message in messages {
             let line = if self.json {
                 let mut line = JsonLine::new(Level::ERROR);
@@ -69,21 +93,17 @@ fn now() -> impl fmt::Display {
 
 /// Starts logging with these settings.
 pub(crate) fn start(Settings { level, folder, json, audit }: &Settings) -> Result<Log, Failure> {
-    let open = |(folder, days): &(PathBuf, usize)| {
-        daily::open(folder.clone(), *days).map_err(|error| {
-            Failure::failed(format!("cannot write the log to {}: {error}", folder.display()))
-        })
-    };
     let level = *level;
-    let files = folder.as_ref().map(open).transpose()?;
+    let file = folder.as_ref().map(LogFile::open).transpose()?;
+
     // The RPC library logs every call, which is only useful when debugging the library itself.
     let rpc_level = if level == LevelFilter::TRACE { level } else { level.min(LevelFilter::WARN) };
     let filter = Targets::new().with_default(level).with_target("tarpc", rpc_level);
     let filter = filter.with_target("audit", if *audit { LevelFilter::INFO } else { level });
-    let lines = LineLayer { file: files.as_ref().map(|(file, _)| file.clone()), json: *json };
+    let lines = LineLayer { file: file.as_ref().map(|file| file.writer.clone()), json: *json };
     let subscriber = tracing_subscriber::registry().with(lines.with_filter(filter));
     tracing::subscriber::set_global_default(subscriber).expect("no other subscriber has been set");
-    Ok(Log { file: files, json: *json })
+    Ok(Log { file, json: *json })
 }
 
 struct LineLayer {

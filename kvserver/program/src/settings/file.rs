@@ -6,6 +6,7 @@
 use super::table::{Kind, SETTINGS, Setting, closest_match, normalize};
 use super::values;
 use super::yaml::{LineError, MapEntry, YamlNode, YamlValue, parse};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// A setting in a file, with its validated value.
@@ -60,9 +61,9 @@ fn name_in_section(setting: &Setting, section: &str) -> Option<&'static str> {
     setting.name.strip_prefix(section)?.strip_prefix('.')
 }
 
-/// Returns the position of a server's field in [`NODE_FIELDS`].
-fn field_index(name: &str) -> Option<usize> {
-    NODE_FIELDS.iter().position(|field| is_same_name(field, name))
+/// Returns the name in [`NODE_FIELDS`] that this is a spelling of.
+fn node_field(name: &str) -> Option<&'static str> {
+    NODE_FIELDS.into_iter().find(|field| is_same_name(field, name))
 }
 
 /// Collects the settings and the errors of a file.
@@ -84,7 +85,7 @@ impl Reader {
             return;
         }
         let Some(section) = section_names().find(|section| is_same_name(section, &key)) else {
-            self.report_unknown(line, &key, "", section_names().chain(["id"]));
+            self.report_unknown(line, &key, None, section_names().chain(["id"]));
             return;
         };
 
@@ -110,7 +111,7 @@ impl Reader {
             None => {
                 let known_names =
                     SETTINGS.iter().filter_map(|setting| name_in_section(setting, section));
-                self.report_unknown(line, &key, section, known_names);
+                self.report_unknown(line, &key, Some(section), known_names);
             }
         }
     }
@@ -120,12 +121,12 @@ impl Reader {
         &mut self,
         line: usize,
         name: &str,
-        section: &str,
+        section: Option<&str>,
         known_names: impl Iterator<Item = &'a str> + Clone,
     ) {
         let misplaced_setting = SETTINGS.iter().find(|setting| {
             setting.name.split_once('.').is_some_and(|(other, short_name)| {
-                other != section && is_same_name(short_name, name)
+                Some(other) != section && is_same_name(short_name, name)
             })
         });
         let hint = match (closest_match(name, known_names.clone()), misplaced_setting) {
@@ -137,7 +138,10 @@ impl Reader {
                 format!("expected one of {}", known_names.join(", "))
             }
         };
-        let location = if section.is_empty() { String::new() } else { format!(" in {section}") };
+        let location = match section {
+            Some(section) => format!(" in {section}"),
+            None => String::new(),
+        };
         self.report(line, format!("unknown setting {}{location}; {hint}", name.escape_debug()));
     }
 
@@ -151,13 +155,17 @@ impl Reader {
             YamlValue::Text(text) => items.push(text),
             YamlValue::List(list) if is_list => {
                 for item in list {
-                    items.extend(self.parse_item(item));
+                    if let Some(text) = self.parse_item(item) {
+                        items.push(text);
+                    }
                 }
             }
             // A map from names to addresses: `s1: 10.0.0.1:7001`.
             YamlValue::Map(servers) if setting.kind == Kind::Nodes => {
                 for server in servers {
-                    items.extend(self.parse_named_server(server));
+                    if let Some(text) = self.parse_named_server(server) {
+                        items.push(text);
+                    }
                 }
             }
             YamlValue::List(_) | YamlValue::Map(_) => {
@@ -200,7 +208,7 @@ impl Reader {
 
         // The map's only key may be the server's ID: `- s1: 10.0.0.1:7001`.
         if let [MapEntry { key, .. }] = &fields[..]
-            && field_index(key).is_none()
+            && node_field(key).is_none()
             && values::trailing_number(key).is_some()
         {
             return self.parse_named_server(fields.remove(0));
@@ -211,15 +219,16 @@ impl Reader {
     /// Converts a server in `cluster.nodes` to the form `s1=127.0.0.1:7001`, followed by `/` and
     /// its HTTP address if it has one.
     fn parse_server_fields(&mut self, line: usize, fields: Vec<MapEntry>) -> Option<String> {
-        // Sort the values into the order of `NODE_FIELDS`.
-        let mut values = [None, None, None];
+        let mut texts = BTreeMap::new();
         let error_count = self.errors.len();
         for MapEntry { line, key, node } in fields {
-            match (field_index(&key), node.value) {
-                (Some(index), YamlValue::Text(text)) => values[index] = Some(text),
+            match (node_field(&key), node.value) {
+                (Some(field), YamlValue::Text(text)) => {
+                    texts.insert(field, text);
+                }
                 (Some(_), _) => self.report(line, format!("{key} must be a single value")),
                 (None, _) => {
-                    self.report_unknown(line, &key, "cluster.nodes", NODE_FIELDS.into_iter())
+                    self.report_unknown(line, &key, Some("cluster.nodes"), NODE_FIELDS.into_iter())
                 }
             }
         }
@@ -227,9 +236,9 @@ impl Reader {
             return None;
         }
 
-        let server = match values {
-            [Some(id), Some(address), None] => format!("{id}={address}"),
-            [Some(id), Some(address), Some(http)] => format!("{id}={address}/{http}"),
+        let server = match (texts.get("id"), texts.get("address"), texts.get("http")) {
+            (Some(id), Some(address), None) => format!("{id}={address}"),
+            (Some(id), Some(address), Some(http)) => format!("{id}={address}/{http}"),
             _ => {
                 let example = "{id: s1, address: \"127.0.0.1:7001\"}";
                 self.report(

@@ -40,6 +40,7 @@ impl Settings {
 
     /// Fills in what follows from the identity and from `cluster.address`.
     pub(super) fn complete(&mut self) -> Result<(), Vec<String>> {
+        // Use an existing identity, unless the user has set something that it would provide.
         let folder = self.identity_folder();
         let explicit_setting = DERIVED_SETTINGS.into_iter().find(|name| self.is_set(name));
         let path = folder.join(IDENTITY_FILE);
@@ -50,6 +51,7 @@ impl Settings {
             return Err(vec![reason]);
         }
 
+        // Without a list of servers, derive one that contains only this server.
         if !self.is_set("cluster.nodes")
             && (self.is_set("cluster.address") || self.has_identity() || self.needs_identity())
         {
@@ -79,9 +81,10 @@ impl Settings {
                     )]);
                 }
             }
-            self.set(setting.name, text, Origin::File(path.to_owned(), line));
+            self.set(setting.name, text, Origin::File { path: path.to_owned(), line });
         }
 
+        // Point the TLS settings to the certificates. Their origin is the identity file as a whole.
         let id = self.text("id");
         let files = [
             ("security.authority", "ca.pem".to_owned()),
@@ -91,7 +94,7 @@ impl Settings {
         ];
         for (name, file) in files {
             let text = folder.join(file).to_string_lossy().into_owned();
-            self.set(name, text, Origin::File(path.to_owned(), 1));
+            self.set(name, text, Origin::File { path: path.to_owned(), line: 1 });
         }
         self.has_identity = true;
         Ok(())

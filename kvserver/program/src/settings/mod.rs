@@ -29,7 +29,7 @@ use std::str::FromStr;
 pub(crate) enum Origin {
     Option(String),
     Environment(String),
-    File(PathBuf, usize),
+    File { path: PathBuf, line: usize },
     Default,
 }
 
@@ -38,7 +38,7 @@ impl fmt::Display for Origin {
         match self {
             Origin::Option(flag) => write!(f, "--{flag}"),
             Origin::Environment(variable) => f.write_str(variable),
-            Origin::File(path, line) => write!(f, "{}:{line}", path.display()),
+            Origin::File { path, line } => write!(f, "{}:{line}", path.display()),
             Origin::Default => f.write_str("default"),
         }
     }
@@ -76,7 +76,7 @@ impl Settings {
         }
         if let Some(path) = file {
             for file::FileSetting { setting, line, text } in file::load(path)? {
-                settings.set(setting.name, text, Origin::File(path.to_owned(), line));
+                settings.set(setting.name, text, Origin::File { path: path.to_owned(), line });
             }
         }
 
@@ -134,7 +134,7 @@ impl Settings {
         self.value(name, values::parse_bool)
     }
 
-    fn number<T: FromStr>(&self, name: &str) -> T {
+    fn parsed<T: FromStr>(&self, name: &str) -> T {
         self.value(name, |text| text.parse().ok())
     }
 

@@ -6,7 +6,7 @@
 use super::values::{self, NodeEntry};
 use super::{Origin, Settings};
 use crate::log;
-use crate::sockets::{Socket, SocketError};
+use crate::sockets::{Resolved, Socket, SocketError};
 use anyhow::bail;
 use kv_cluster::{Files, Tls};
 use kv_http::ListenAddress;
@@ -67,8 +67,8 @@ impl Sockets {
             // A host name may not resolve until later, so it is checked when the socket is opened.
             if !socket.listen_address.is_host_name() {
                 match socket.resolve() {
-                    Ok((_, warning)) => warnings.extend(warning),
-                    Err(SocketError::Unavailable(_)) => {}
+                    Ok(Resolved { warning: Some(warning), .. }) => warnings.push(warning),
+                    Ok(Resolved { warning: None, .. }) | Err(SocketError::Unavailable(_)) => {}
                     Err(
                         SocketError::Invalid(reason)
                         | SocketError::InUse(reason)
@@ -138,8 +138,8 @@ impl Settings {
         }
 
         let limits = kv_http::Limits {
-            connections: self.number("api.max-connections"),
-            imports: self.number("api.max-imports"),
+            connections: self.parsed("api.max-connections"),
+            imports: self.parsed("api.max-imports"),
             ..kv_http::Limits::default()
         };
         let log = self.log_settings(me);
@@ -156,7 +156,7 @@ impl Settings {
         // A settings file shared by all servers contains each server's HTTP address. An option or
         // variable for this server overrides it.
         match (&own_entry.http, self.origin("api.listen")) {
-            (Some(http), Origin::Default | Origin::File(..)) => Some(http),
+            (Some(http), Origin::Default | Origin::File { .. }) => Some(http),
             _ => self.address_unless_off("api.listen"),
         }
     }
@@ -198,9 +198,9 @@ impl Settings {
         server.service = self.text("service").parse().ok();
         server.heartbeat = self.value("raft.heartbeat", values::parse_duration);
         server.election_timeout = self.value("raft.election-timeout", values::parse_duration);
-        server.max_entries = self.number("raft.max-entries");
+        server.max_entries = self.parsed("raft.max-entries");
         server.snapshot_bytes = self.value("storage.snapshot-size", values::parse_size);
-        server.trailing_entries = self.number("storage.trailing-entries");
+        server.trailing_entries = self.parsed("storage.trailing-entries");
         server.memory_quota = match self.text("storage.memory-quota") {
             "" => crate::memory::default_quota(),
             "off" => None,
@@ -217,11 +217,12 @@ impl Settings {
 
     fn log_settings(&self, me: Server) -> log::Settings {
         log::Settings {
-            level: self.number("log.level"),
+            level: self.parsed("log.level"),
             audit: self.is_on("log.audit"),
-            folder: self
-                .path("log.folder")
-                .map(|folder| (folder.join(me.to_string()), self.number("log.days"))),
+            folder: self.path("log.folder").map(|folder| log::Folder {
+                path: folder.join(me.to_string()),
+                days: self.parsed("log.days"),
+            }),
             json: self.is_on("log.json"),
         }
     }
@@ -266,18 +267,16 @@ impl Settings {
     /// Returns the TLS files. Either all or none of them must be set.
     fn tls(&self) -> anyhow::Result<Option<Files>> {
         const NAMES: [&str; 3] = ["security.authority", "security.certificate", "security.key"];
-        match NAMES.map(|name| self.text(name)) {
-            ["", "", ""] => Ok(None),
-            files if files.contains(&"") => {
+        match NAMES.map(|name| self.path(name)) {
+            [None, None, None] => Ok(None),
+            [Some(authority), Some(certificate), Some(key)] => {
+                Ok(Some(Files { authority, certificate, key }))
+            }
+            _ => {
                 let missing_setting =
-                    NAMES.into_iter().find(|name| self.text(name).is_empty()).unwrap_or_default();
+                    NAMES.into_iter().find(|name| self.path(name).is_none()).unwrap_or_default();
                 bail!("{missing_setting} is missing; TLS requires {}", NAMES.join(", "))
             }
-            [authority, certificate, key] => Ok(Some(Files {
-                authority: authority.into(),
-                certificate: certificate.into(),
-                key: key.into(),
-            })),
         }
     }
 

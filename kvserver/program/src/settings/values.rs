@@ -34,7 +34,11 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
         }
         Kind::Path => false,
         Kind::Id => trailing_number(text).is_some(),
-        Kind::Nodes => parse_nodes(text).map(|_| true).context(setting.name)?,
+        Kind::Nodes => {
+            // The parser's error is more precise than the general one below.
+            parse_nodes(text).context(setting.name)?;
+            true
+        }
         Kind::Address => is_address(text),
         Kind::Addresses => is_list_of(text, is_address),
         Kind::Hosts => is_list_of(text, is_host),
@@ -44,6 +48,7 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
         Kind::Size | Kind::SizeOrOff => parse_size(text).is_some_and(|bytes| bytes > 0),
         Kind::Number => text.parse::<u32>().is_ok_and(|number| number > 0),
         Kind::Switch => parse_bool(text).is_some(),
+        // The library also accepts levels as numbers, but this setting does not.
         Kind::Level => LevelFilter::from_str(text).is_ok() && text.parse::<u8>().is_err(),
         Kind::Service => text.parse::<kv_node::Service>().is_ok(),
     };
@@ -65,9 +70,9 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
 /// # Errors
 /// Returns a message for a path that would otherwise be taken literally.
 pub(crate) fn expand_path(text: &str) -> Result<String> {
-    let home = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
-    // Earlier versions took such names literally when creating directories, and that data must
-    // still be found.
+    let home_variable = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
+    // Use an existing path as it is: earlier versions took `~` and `$` literally when creating
+    // directories, and that data must still be found.
     if Path::new(text).exists() {
         return Ok(text.to_owned());
     }
@@ -76,16 +81,20 @@ pub(crate) fn expand_path(text: &str) -> Result<String> {
     if !(rest.is_empty() || rest.starts_with(std::path::is_separator)) {
         bail!("other users' home directories are not expanded; use the full path");
     }
-    match std::env::var(home) {
+    match std::env::var(home_variable) {
         Ok(home) if Path::new(&home).is_absolute() => Ok(home + rest),
-        _ => bail!("cannot expand ~, because {home} is not an absolute path; use the full path"),
+        _ => bail!(
+            "cannot expand ~, because {home_variable} is not an absolute path; use the full path"
+        ),
     }
 }
 
 /// Returns the number at the end of a server name.
 pub(crate) fn trailing_number(name: &str) -> Option<u8> {
+    const MAX_NAME_BYTES: usize = 63;
+
     let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
-    if name.len() >= 64 || !is_plain {
+    if name.len() > MAX_NAME_BYTES || !is_plain {
         return None;
     }
     let prefix = name.trim_end_matches(|c: char| c.is_ascii_digit());
@@ -159,18 +168,19 @@ pub(crate) fn find_replaced_server(
 pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>> {
     let mut nodes: BTreeMap<Server, NodeEntry> = BTreeMap::new();
     let entries = split_list(text);
-    let is_zero_based =
-        are_zero_based(entries.iter().filter_map(|node| Some(node.split_once('=')?.0.trim())));
+    let names = entries.iter().filter_map(|node| node.split_once('=')).map(|(name, _)| name.trim());
+    let is_zero_based = are_zero_based(names);
     for node in &entries {
         let (server, entry) = parse_entry(node, is_zero_based)?;
         let name = entry.name.clone();
         if let Some(other) = nodes.values().find(|other| other.address == entry.address) {
             bail!("{} and {name} have the same address, {}", other.name, entry.address);
         }
-        if let Some(other) = nodes.insert(server, entry) {
+        if let Some(other) = nodes.get(&server) {
             ensure!(other.name != name, "duplicate server {name}. Give each server its own ID");
             bail!("{} and {name} both refer to {server}. Give each server its own ID", other.name);
         }
+        nodes.insert(server, entry);
     }
     ensure!(!nodes.is_empty(), "the list of servers is empty; expected {}", Kind::Nodes.expected());
     Ok(nodes)
