@@ -13,7 +13,7 @@ use crate::protocol::{
 };
 use futures::future::{Either, select};
 use labrpc::schema::{Event, KvKind, Node, Stamp};
-use labrpc::{Host, incoming, refuse, reply_with_stamp};
+use labrpc::{Host, Incoming, incoming, refuse, reply_with_stamp};
 use std::future::Future;
 use std::io::ErrorKind;
 use std::pin::pin;
@@ -25,9 +25,13 @@ use tarpc::context::Context;
 #[allow(deprecated, reason = "former names")]
 pub use crate::deprecated::Recorded;
 
-/// Returns the output of `future`, or `None` if it is not ready by the deadline `at`.
-pub async fn until<T>(host: &dyn Host, at: Duration, future: impl Future<Output = T>) -> Option<T> {
-    match select(pin!(future), host.sleep_until(at)).await {
+/// Returns the output of `future`, or `None` if it is not ready by `deadline`.
+pub async fn until<T>(
+    host: &dyn Host,
+    deadline: Duration,
+    future: impl Future<Output = T>,
+) -> Option<T> {
+    match select(pin!(future), host.sleep_until(deadline)).await {
         Either::Left((value, _)) => Some(value),
         Either::Right(_) => None,
     }
@@ -52,52 +56,56 @@ impl Remote {
         self.to
     }
 
-    /// Sends a client's request and waits for the response until the deadline `at`. `None` means
+    /// Sends a client's request and waits for the response until `deadline`. `None` means
     /// that no response arrived, so the outcome is unknown.
-    pub async fn request(&self, request: &Request, at: Duration) -> Option<Response> {
+    pub async fn request(&self, request: &Request, deadline: Duration) -> Option<Response> {
         let rpc = KvRpcRequest::Request { request: request.clone() };
-        match self.recorded(request.op, KvKind::Request, KvKind::Reply, rpc, at).await? {
+        let call = self.call_and_record(request.op, KvKind::Request, KvKind::Reply, rpc, deadline);
+        match call.await? {
             KvRpcResponse::Request(response) => Some(response),
             _ => None,
         }
     }
 
-    /// Forwards a client's request and waits for the response until the deadline `at`.
-    pub async fn forward(&self, request: &Request, at: Duration) -> Option<Response> {
+    /// Forwards a client's request and waits for the response until `deadline`.
+    pub async fn forward(&self, request: &Request, deadline: Duration) -> Option<Response> {
         let rpc = KvRpcRequest::Forward { request: request.clone() };
-        match self.recorded(request.op, KvKind::Forward, KvKind::ForwardReply, rpc, at).await? {
+        let op = request.op;
+        let call = self.call_and_record(op, KvKind::Forward, KvKind::ForwardReply, rpc, deadline);
+        match call.await? {
             KvRpcResponse::Forward(response) => Some(response),
             _ => None,
         }
     }
 
-    /// Makes a call, and records it as `kind` and its response as `answer`.
-    async fn recorded(
+    /// Makes a call, and records the request as `kind` and the response as `response_kind`.
+    async fn call_and_record(
         &self,
         op: Op,
         kind: KvKind,
-        answer: KvKind,
+        response_kind: KvKind,
         rpc: KvRpcRequest,
-        at: Duration,
+        deadline: Duration,
     ) -> Option<KvRpcResponse> {
         let recorder = self.host.recorder();
         let stamp = recorder.record(Event::KvSend { kind, to: self.to.into(), op }, None, None);
         // Send no stamp without a trace: the receiver would name a cause that is recorded nowhere.
         let stamp = if recorder.is_enabled() { Some(stamp) } else { None };
-        let (cause, response) = self.call(stamp, rpc, at).await?;
-        recorder.record(Event::KvRecv { kind: answer, from: self.to.into(), op }, None, cause);
+        let (cause, response) = self.call(stamp, rpc, deadline).await?;
+        let event = Event::KvRecv { kind: response_kind, from: self.to.into(), op };
+        recorder.record(event, None, cause);
         Some(response)
     }
 
     /// Notifies the server that `me` has just started. Returns whether the server responded.
-    pub async fn announce(&self, me: Server, at: Duration) -> bool {
+    pub async fn announce(&self, me: Server, deadline: Duration) -> bool {
         let rpc = KvRpcRequest::ServerJoin { server: me };
-        self.call(self.host.recorder().last(), rpc, at).await.is_some()
+        self.call(self.host.recorder().last(), rpc, deadline).await.is_some()
     }
 
     /// Requests the server's status. The response includes the stamp of the server's last record.
-    pub async fn status(&self, at: Duration) -> Option<(Status, Option<Stamp>)> {
-        match self.call(self.host.recorder().last(), KvRpcRequest::Status {}, at).await? {
+    pub async fn status(&self, deadline: Duration) -> Option<(Status, Option<Stamp>)> {
+        match self.call(self.host.recorder().last(), KvRpcRequest::Status {}, deadline).await? {
             (stamp, KvRpcResponse::Status(status)) => Some((status, stamp)),
             _ => None,
         }
@@ -107,9 +115,9 @@ impl Remote {
         &self,
         stamp: Option<Stamp>,
         rpc: KvRpcRequest,
-        at: Duration,
+        deadline: Duration,
     ) -> Option<(Option<Stamp>, KvRpcResponse)> {
-        until(&*self.host, at, self.end.call_stamped(stamp, rpc)).await?.ok()
+        until(&*self.host, deadline, self.end.call_stamped(stamp, rpc)).await?.ok()
     }
 }
 
@@ -140,51 +148,53 @@ impl<H: Handlers> KvService<H> {
         KvService { host, handlers }
     }
 
-    /// Records the arrival of the current call. Returns its sender.
-    fn received(&self, kind: KvKind, op: Op) -> Option<Node> {
-        let incoming = incoming()?;
-        let from = incoming.from;
-        self.host.recorder().record(Event::KvRecv { kind, from, op }, None, incoming.stamp);
-        Some(from)
+    /// Records the arrival of a call.
+    fn record_request(&self, kind: KvKind, call: Incoming, op: Op) {
+        self.host.recorder().record(Event::KvRecv { kind, from: call.from, op }, None, call.stamp);
     }
 
     /// Records that the response is being sent, and attaches the record's stamp to it.
-    fn answers(&self, kind: KvKind, to: Node, op: Op) {
-        reply_with_stamp(self.host.recorder().record(Event::KvSend { kind, to, op }, None, None));
+    fn record_response(&self, kind: KvKind, to: Node, op: Op) {
+        let recorder = self.host.recorder();
+        let stamp = recorder.record(Event::KvSend { kind, to, op }, None, None);
+        // Send no stamp without a trace: the caller would name a cause that is recorded nowhere.
+        if recorder.is_enabled() {
+            reply_with_stamp(stamp);
+        }
     }
 }
 
-/// Rejects a request that is too large to fit in a server-to-server message. Student code never
-/// receives it.
-async fn check_size(request: &Request) {
-    if let Err(error) = request.check_size() {
-        refuse(ErrorKind::InvalidInput, error.to_string()).await
-    }
-}
-
-/// Rejects a call that the sender is not allowed to make.
-async fn not_allowed() -> Response {
-    refuse(ErrorKind::PermissionDenied, "only servers may forward requests".to_owned()).await
-}
-
+// `refuse` ends the handler and sends the caller an error in place of a response. Student code
+// therefore never receives a request that is too large to fit in a server-to-server message.
 impl<H: Handlers> KvRpc for KvService<H> {
     async fn request(self, _: Context, request: Request) -> Response {
-        check_size(&request).await;
+        if let Err(error) = request.check_size() {
+            return refuse(ErrorKind::InvalidInput, error.to_string()).await;
+        }
+        let Some(call) = incoming() else {
+            return refuse(ErrorKind::PermissionDenied, "the sender is unknown".to_owned()).await;
+        };
+
         let op = request.op;
-        let Some(from) = self.received(KvKind::Request, op) else { return not_allowed().await };
+        self.record_request(KvKind::Request, call, op);
         let response = self.handlers.request(request).await;
-        self.answers(KvKind::Reply, from, op);
+        self.record_response(KvKind::Reply, call.from, op);
         response
     }
 
     async fn forward(self, _: Context, request: Request) -> Response {
-        check_size(&request).await;
+        if let Err(error) = request.check_size() {
+            return refuse(ErrorKind::InvalidInput, error.to_string()).await;
+        }
+        let Some(call @ Incoming { from: Node::Server(server), .. }) = incoming() else {
+            let reason = "only servers may forward requests".to_owned();
+            return refuse(ErrorKind::PermissionDenied, reason).await;
+        };
+
         let op = request.op;
-        let from = incoming().and_then(|incoming| incoming.from.server());
-        let Some(server) = from else { return not_allowed().await };
-        self.received(KvKind::Forward, op);
+        self.record_request(KvKind::Forward, call, op);
         let response = self.handlers.forward(server, request).await;
-        self.answers(KvKind::ForwardReply, server.into(), op);
+        self.record_response(KvKind::ForwardReply, server.into(), op);
         response
     }
 
@@ -194,5 +204,99 @@ impl<H: Handlers> KvRpc for KvService<H> {
 
     async fn status(self, _: Context) -> Status {
         self.handlers.status()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::{KvCall, KvOutcome};
+    use futures::FutureExt;
+    use labrpc::schema::Record;
+    use labrpc::{Disk, Handler, LocalBoxFuture, Packet, Recorder, ServiceHandler, Sink, encode};
+    use std::ops::RangeInclusive;
+
+    struct TestSink {
+        is_enabled: bool,
+    }
+
+    impl Sink for TestSink {
+        fn now_ns(&self) -> u64 {
+            0
+        }
+
+        fn take(&self, _: Record) {}
+
+        fn keeps(&self) -> bool {
+            self.is_enabled
+        }
+    }
+
+    /// A host that provides only a recorder.
+    struct TestHost(Recorder);
+
+    impl Host for TestHost {
+        fn recorder(&self) -> &Recorder {
+            &self.0
+        }
+
+        fn now(&self) -> Duration {
+            unreachable!()
+        }
+
+        fn sleep_until(&self, _: Duration) -> LocalBoxFuture<'static, ()> {
+            unreachable!()
+        }
+
+        fn spawn(&self, _: LocalBoxFuture<'static, ()>) {
+            unreachable!()
+        }
+
+        fn draw(&self, _: RangeInclusive<u64>) -> u64 {
+            unreachable!()
+        }
+
+        fn disk(&self) -> Rc<dyn Disk> {
+            unreachable!()
+        }
+    }
+
+    #[derive(Clone)]
+    struct TestHandlers;
+
+    impl Handlers for TestHandlers {
+        async fn request(&self, _: Request) -> Response {
+            Response::Done(KvOutcome::Done {})
+        }
+
+        async fn forward(&self, _: Server, _: Request) -> Response {
+            unreachable!()
+        }
+
+        fn server_join(&self, _: Server) {}
+
+        fn status(&self) -> Status {
+            unreachable!()
+        }
+    }
+
+    /// Sends one request to a server, and returns the stamp of its response.
+    fn response_stamp(sink: TestSink) -> Option<Stamp> {
+        let me = Node::Server(Server(1));
+        let recorder = Recorder::new(Rc::new(sink), me, 1);
+        let service = KvService::new(Rc::new(TestHost(recorder.clone())), TestHandlers);
+        let handler = ServiceHandler::new(me, recorder.stamps(), service.serve());
+
+        let op = Op { client_id: 1, op_id: 1 };
+        let request = Request { op, call: KvCall::Delete { key: "k".to_owned() } };
+        let body = encode(&KvRpcRequest::Request { request });
+        let response = handler.handle(Packet { from: Node::Client(1), stamp: None, body });
+        response.now_or_never().expect("the handlers never wait").expect("it is valid").stamp
+    }
+
+    #[test]
+    fn a_response_has_a_stamp_only_if_the_server_records_a_trace() {
+        assert!(response_stamp(TestSink { is_enabled: true }).is_some());
+        assert_eq!(response_stamp(TestSink { is_enabled: false }), None);
     }
 }
