@@ -50,7 +50,7 @@ impl Summary {
                 file.display()
             ))
         };
-        let text = std::fs::read_to_string(file)
+        let text = tracecheck::text::read(file)
             .map_err(|error| CliError::usage(format!("cannot read {}: {error}", file.display())))?;
         let commit = Git::at(root).head_commit().unwrap_or_else(|_| "unknown".to_owned());
         let mut summary = Summary { commit, tests, ..Summary::default() };

@@ -71,7 +71,7 @@ pub enum Traces {
     Never,
     /// The traces of failing runs, in the default directory.
     Failing {
-        /// Whether to report a hash for every run. Hashing takes about a sixth of the run time.
+        /// Whether to report a hash for every run. Hashing slows runs down.
         hashes: bool,
     },
     /// All traces, in this directory.

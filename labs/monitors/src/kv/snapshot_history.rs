@@ -47,7 +47,7 @@ impl SnapshotHistory {
             [Taken(index)] => format!("It took one snapshot, up to entry {index}, and none since"),
             [.., Taken(before) | Restored(before), Taken(last)] => {
                 format!(
-                    "It has taken {} snapshots, the last two up to entries {before} and {last}",
+                    "It has had {} snapshots, the last two up to entries {before} and {last}",
                     snapshots.len()
                 )
             }
