@@ -27,6 +27,7 @@ fn main() -> std::process::ExitCode {
         sandbox::without_isolation_attempts_succeed_and_limits_apply,
         sandbox::a_server_in_the_sandbox_accepts_connections_in_its_folder,
         sandbox::killing_the_watcher_kills_the_program,
+        sandbox::synonyms_of_denied_calls_are_denied,
         sandbox::a_program_is_killed_when_the_grader_dies,
         sandbox::a_program_cannot_pretend_that_the_sandbox_stopped_it,
         sandbox::a_missing_program_is_reported_as_not_started,

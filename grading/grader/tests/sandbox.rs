@@ -109,18 +109,51 @@ pub(crate) fn the_x32_interface_is_blocked() {
             let error = std::io::Error::last_os_error().raw_os_error();
             std::process::exit(if done < 0 { error.unwrap() } else { 0 })
         }";
+    // `getpid`, `kill`, and the x32-specific number for `ptrace`.
+    assert_calls_are_denied(PROGRAM, &["39", "62", "521"]);
+}
+
+/// Linux has a second way to get a datagram socket, and two more to have signals sent to a process.
+pub(crate) fn synonyms_of_denied_calls_are_denied() {
+    const PROGRAM: &str = r#"
+        extern "C" {
+            fn socket(domain: i32, kind: i32, protocol: i32) -> i32;
+            fn socketpair(domain: i32, kind: i32, protocol: i32, pair: *mut [i32; 2]) -> i32;
+            fn ioctl(file: i32, request: u64, ...) -> i32;
+        }
+        fn main() {
+            let (unix, stream, raw) = (1, 1, 3);
+            let own_id = std::process::id();
+            let result = unsafe {
+                let file = socket(unix, stream, 0);
+                assert!(file >= 0);
+                match std::env::args().nth(1).unwrap().as_str() {
+                    "socket" => socket(unix, raw, 0),
+                    "socketpair" => socketpair(unix, raw, 0, &mut [0; 2]),
+                    "FIOSETOWN" => ioctl(file, 0x8901, &own_id),
+                    _ => ioctl(file, 0x8902, &own_id),
+                }
+            };
+            let error = std::io::Error::last_os_error().raw_os_error();
+            std::process::exit(if result < 0 { error.unwrap() } else { 0 })
+        }"#;
+    assert_calls_are_denied(PROGRAM, &["socket", "socketpair", "FIOSETOWN", "SIOCSPGRP"]);
+}
+
+/// Compiles a program that makes the call named by its argument and exits with the error number.
+/// Asserts that each of these calls fails with `EPERM` in every sandbox.
+fn assert_calls_are_denied(code: &str, calls: &[&str]) {
     let (_guard, writable) = folder();
     let source = writable[0].join("call.rs");
     let program = writable[0].join("call");
-    write_file(&source, PROGRAM);
+    write_file(&source, code);
     let rustc = Command::new("rustc")
         .args([&source, Path::new("-o"), &program])
         .status()
         .expect("the command starts");
     assert!(rustc.success());
     for sandbox in sandboxes() {
-        // `getpid`, `kill`, and the x32-specific number for `ptrace`.
-        for call in ["39", "62", "521"] {
+        for call in calls {
             let job = job(&program, &writable, Limits::RUN);
             let outcome = sandbox.command(&job).arg(call).status().expect("the command starts");
             assert_eq!(outcome.code(), Some(1), "{}: {call} is not EPERM", sandbox.level());

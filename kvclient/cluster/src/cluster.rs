@@ -4,7 +4,7 @@
 //! server is tried.
 
 use crate::auth::Credentials;
-use crate::handshake::{Handshake, Hello, Purpose};
+use crate::handshake::{ANONYMOUS_CLIENT, Handshake, Hello, Purpose};
 use crate::protocol::{Check, ClientIdLease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
 use crate::rotation::{Rotation, STATUS_TIMEOUT};
 use crate::tls::Tls;
@@ -31,9 +31,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 const NEXT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for [`Cluster::is_full`].
 const FULL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The sender's name on a connection that does not belong to a client with an assigned ID.
-pub(crate) const ANONYMOUS_CLIENT: Node = Node::Client(0);
 
 /// Options for connecting to a cluster.
 #[derive(Clone, Debug)]

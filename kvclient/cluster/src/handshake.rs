@@ -33,6 +33,9 @@ const TLS_HELLO_PREFIX: [u8; 2] = [0x16, 0x03];
 /// are larger than any response with a realistic cluster name.
 const TLS_ALERT_PREFIX: [u8; 2] = [0x15, 0x03];
 
+/// The sender's name on a connection that does not belong to a client with an assigned ID.
+pub(crate) const ANONYMOUS_CLIENT: Node = Node::Client(0);
+
 /// The purpose of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Purpose {

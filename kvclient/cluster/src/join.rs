@@ -9,8 +9,7 @@
 //! [rotation](crate::tls::rotation) after a machine has left. Clusters that keep the key elsewhere,
 //! or use a company's authority, issue their certificates by hand.
 
-use crate::cluster::ANONYMOUS_CLIENT;
-use crate::handshake::{Hello, Purpose, exchange};
+use crate::handshake::{ANONYMOUS_CLIENT, Hello, Purpose, exchange};
 use crate::tls::{Anchor, explain_tls_error};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

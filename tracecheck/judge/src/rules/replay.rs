@@ -51,7 +51,7 @@ pub(super) struct Entry {
 
 /// A client's last operation.
 #[derive(Clone, Debug)]
-struct Session {
+struct ReplayedSession {
     op_id: u64,
     outcome: KvOutcome,
     index: Index,
@@ -67,7 +67,7 @@ pub(super) struct Replay {
     keys: BTreeMap<String, String>,
     /// Digests of every key/value pair that has ever existed.
     seen_pairs: FxHashSet<u64>,
-    sessions: FxHashMap<u32, Session>,
+    sessions: FxHashMap<u32, ReplayedSession>,
     entries: BTreeMap<Index, Entry>,
     checkpoint: Checkpoint,
     /// The digests that have been computed, by index.
@@ -207,8 +207,12 @@ impl Replay {
                 let outcome = perform(&mut self.keys, call);
                 self.seen_pairs.insert(pair_digest(call.key(), self.value(call.key())));
                 let last_write = if call.is_get() { last_write } else { op.op_id };
-                let session =
-                    Session { op_id: op.op_id, outcome: outcome.clone(), index, last_write };
+                let session = ReplayedSession {
+                    op_id: op.op_id,
+                    outcome: outcome.clone(),
+                    index,
+                    last_write,
+                };
                 self.sessions.insert(op.client_id, session);
                 (ExpectedOutcome::Exactly(outcome), index)
             }

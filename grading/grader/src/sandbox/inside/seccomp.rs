@@ -103,33 +103,30 @@ fn deny_if(call: libc::c_long, argument: u8, operator: Operator, value: u64) -> 
 fn conditional_rules() -> Vec<ConditionalRule> {
     let to_u64 = |value: i32| u64::from(value.unsigned_abs());
     let mut calls = vec![
-        // Only connected Unix stream sockets are allowed. A datagram socket could send to any
-        // receiver.
+        // Network sockets.
         deny_if(libc::SYS_socket, 0, Operator::Ne, to_u64(libc::AF_UNIX)),
-        deny_if(
-            libc::SYS_socket,
-            1,
-            Operator::MaskedEq(SOCKET_TYPE_MASK),
-            to_u64(libc::SOCK_DGRAM),
-        ),
-        deny_if(
-            libc::SYS_socketpair,
-            1,
-            Operator::MaskedEq(SOCKET_TYPE_MASK),
-            to_u64(libc::SOCK_DGRAM),
-        ),
         // The watcher's guard process blocks every signal except the two that cannot be blocked.
         deny_if(libc::SYS_tgkill, 2, Operator::Eq, to_u64(libc::SIGKILL)),
         deny_if(libc::SYS_tgkill, 2, Operator::Eq, to_u64(libc::SIGSTOP)),
         // Signal-driven I/O, which would let a program make the kernel signal an arbitrary process.
         deny_if(libc::SYS_fcntl, 1, Operator::Eq, to_u64(libc::F_SETOWN)),
         deny_if(libc::SYS_fcntl, 1, Operator::Eq, F_SETOWN_EX),
+        deny_if(libc::SYS_ioctl, 1, Operator::Eq, FIOSETOWN),
+        deny_if(libc::SYS_ioctl, 1, Operator::Eq, SIOCSPGRP),
         // Injecting keystrokes into a terminal.
         deny_if(libc::SYS_ioctl, 1, Operator::Eq, TIOCSTI),
         deny_if(libc::SYS_ioctl, 1, Operator::Eq, TIOCLINUX),
         // Other processes' resource limits.
         deny_if(libc::SYS_prlimit64, 0, Operator::Ne, 0),
     ];
+
+    // A Unix datagram socket could send to any receiver. Linux also creates one for `SOCK_RAW`.
+    for call in [libc::SYS_socket, libc::SYS_socketpair] {
+        for kind in [libc::SOCK_DGRAM, libc::SOCK_RAW] {
+            calls.push(deny_if(call, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), to_u64(kind)));
+        }
+    }
+
     let namespaces = [
         libc::CLONE_NEWUSER,
         libc::CLONE_NEWNS,
@@ -145,6 +142,8 @@ fn conditional_rules() -> Vec<ConditionalRule> {
 }
 
 const F_SETOWN_EX: u64 = 15;
+const FIOSETOWN: u64 = 0x8901;
+const SIOCSPGRP: u64 = 0x8902;
 const TIOCSTI: u64 = 0x5412;
 const TIOCLINUX: u64 = 0x541c;
 
