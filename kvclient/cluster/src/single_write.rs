@@ -4,10 +4,8 @@
 //! its response is lost, an ordinary client retries it with the same ID, and it still takes effect
 //! at most once.
 
-use crate::cluster::{
-    ANONYMOUS_CLIENT, Cluster, ClusterError, client_hello, describe_rpc_error, tcp_options,
-};
-use crate::handshake::{self, ClientExtension, Purpose};
+use crate::cluster::{Cluster, ClusterError, client_hello, describe_rpc_error, tcp_options};
+use crate::handshake::{self, ANONYMOUS_CLIENT, ClientExtension, Purpose};
 use crate::protocol::{Check, ClientIdLease, NodeClient, NodeRpcClient, NodeStatus};
 use crate::rotation::STATUS_TIMEOUT;
 use crate::tls::Tls;

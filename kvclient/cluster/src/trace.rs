@@ -5,8 +5,8 @@
 //! [`REQUEST`] to its hello. The server then reserves an ID that no other client has had, and
 //! appends the header of its cluster's traces. Earlier versions ignore both additions.
 
-use crate::cluster::{ANONYMOUS_CLIENT, Cluster, client_hello};
-use crate::handshake::{self, ClientExtension, Purpose};
+use crate::cluster::{Cluster, client_hello};
+use crate::handshake::{self, ANONYMOUS_CLIENT, ClientExtension, Purpose};
 use crate::rotation::STATUS_TIMEOUT;
 use crate::single_write::{MAGIC, Reservation};
 use crate::store_client::Failure;
