@@ -339,6 +339,8 @@ impl Disk for FileDisk {
             inner.state.borrow().check_healthy()?;
             let sync_result = tokio::task::spawn_blocking(move || file.sync_data()).await;
             let state = &mut *inner.state.borrow_mut();
+            // A write or another sync may have failed in the meantime. Do not compact after that.
+            state.check_healthy()?;
             let mut result = sync_result.unwrap_or_else(|error| Err(io::Error::other(error)));
             if result.is_ok() {
                 state.last_durable = state.last_durable.max(up_to);
@@ -347,7 +349,6 @@ impl Disk for FileDisk {
             if let Err(error) = &result {
                 state.fail(error);
             }
-            // A write may have failed in the meantime.
             state.check_healthy()
         })
     }

@@ -7,6 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use std::fs::{self, OpenOptions};
 use std::path::Path;
+use std::task::{Context, Waker};
 use tempfile::{TempDir, tempdir};
 
 /// Size of a journal's header, and of a frame without its record. This pins the format.
@@ -179,6 +180,41 @@ fn old_records_are_dropped_after_the_next_sync() {
     let disk = open(folder.path());
     assert_eq!((read(&disk), disk.size(), journal_len()), (vec![], 0, HEADER_BYTES));
     assert_eq!(disk.write(&record(12)), 12, "numbers continue");
+}
+
+#[test]
+fn a_sync_in_flight_drops_records_only_if_nothing_has_failed() {
+    for other_sync_fails in [false, true] {
+        let folder = temp_dir();
+        let dir = folder.path();
+        write_records(dir, 4, false);
+        let read_journal = || fs::read(dir.join("journal")).expect("the file exists");
+        let before = read_journal();
+        let disk = open(dir);
+
+        let result = run(async {
+            // Start a sync. Try again if it finishes at once.
+            let mut context = Context::from_waker(Waker::noop());
+            let mut in_flight = disk.sync();
+            while in_flight.as_mut().poll(&mut context).is_ready() {
+                in_flight = disk.sync();
+            }
+
+            // Another sync fails, because a directory has the new journal's temporary name.
+            if other_sync_fails {
+                let obstacle = dir.join("journal.part");
+                fs::create_dir(&obstacle).expect("the directory can be created");
+                disk.forget_before(2);
+                disk.sync().await.expect_err("the new journal cannot be created");
+                fs::remove_dir(&obstacle).expect("the directory exists");
+            }
+            disk.forget_before(3);
+            in_flight.await
+        });
+
+        assert_eq!(result.expect("the runtime starts").is_err(), other_sync_fails);
+        assert_eq!(read_journal() == before, other_sync_fails);
+    }
 }
 
 #[test]
