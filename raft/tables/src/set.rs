@@ -19,7 +19,9 @@ pub(crate) struct Set(pub(crate) u8);
 impl Set {
     /// Returns the servers s1 to s`count`.
     pub(crate) const fn first(count: u8) -> Set {
-        Set((1 << count) - 1)
+        assert!(count <= 8, "a set holds only s1 to s8");
+        // Shift in 16 bits, because `1 << 8` does not fit in 8.
+        Set(((1u16 << count) - 1) as u8)
     }
 
     pub(crate) fn of(servers: impl IntoIterator<Item = Server>) -> Set {
@@ -58,6 +60,9 @@ impl Set {
         sets.filter(move |set| set.contains(server) && (*set - self).is_empty())
     }
 }
+
+// This crate has no unit tests, so the compiler checks the smallest and the largest set.
+const _: () = assert!(Set::first(0).0 == 0 && Set::first(8).0 == u8::MAX);
 
 /// Returns the position of a server in a list that starts with s1.
 pub(crate) fn position(server: Server) -> usize {
