@@ -9,7 +9,7 @@ use grader::grades::record::{Status, Student};
 use grader::people::Rubric;
 use grader::runner::kit::Kit;
 use grader::runner::original_tests::OriginalTests;
-use grader::runner::prepared::{KitArtifacts, test_programs};
+use grader::runner::prepared::{KitArtifacts, judges_of_parts};
 use grader::runner::session::hide_new_secret_tests;
 use grader::runner::workshop::{JUDGE, SERVICE};
 use labs::files::{self, Files};
@@ -185,7 +185,7 @@ fn a_dropped_test_neither_counts_nor_caps() {
 fn a_part_needs_only_its_own_test_program() {
     let kit = kit();
     let parts = ["lab2a", "lab4a", "lab1", "lab5"].map(str::to_owned);
-    assert_eq!(test_programs(&kit, &parts[..2]), [JUDGE]);
-    assert_eq!(test_programs(&kit, &parts[2..]), [SERVICE]);
-    assert_eq!(test_programs(&kit, &parts), [JUDGE, SERVICE]);
+    assert_eq!(judges_of_parts(&kit, &parts[..2]), [JUDGE]);
+    assert_eq!(judges_of_parts(&kit, &parts[2..]), [SERVICE]);
+    assert_eq!(judges_of_parts(&kit, &parts), [JUDGE, SERVICE]);
 }

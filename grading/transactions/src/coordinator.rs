@@ -97,7 +97,8 @@ impl Groups {
         let proposal = self.collect_votes(txn, &changes).await;
         let decision = self.coordinator.execute(Command::Decide(txn, proposal)).await;
 
-        // Phase 2: tell the shards the decision that is in the log.
+        // Phase 2: tell the shards the decision that is in the log. The outer option says whether
+        // there is a decision, and the inner one whether it is to commit.
         let commit = decision.flatten().is_some();
         for shard in split(&changes).into_keys() {
             self.shards[shard].execute(shard::Command::Finish { txn, commit }).await;
@@ -113,9 +114,13 @@ impl Groups {
             let vote = async move { client.execute(shard::Command::Prepare(txn, part)).await };
             votes.spawn(timeout(VOTE_TIMEOUT, vote).in_current_span());
         }
+
+        // A shard votes yes with its balances, and no with `None`. A timeout counts as no.
         let mut balances = Amounts::new();
         for vote in votes.join_all().await {
-            balances.extend(vote.unwrap_or(None)?);
+            // A single no aborts the transaction: `?` returns `None`, the decision to abort.
+            let shard_balances = vote.unwrap_or(None)?;
+            balances.extend(shard_balances);
         }
         Some(balances)
     }

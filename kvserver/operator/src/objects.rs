@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
 use raftlab_types::Server;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,13 +66,31 @@ pub(crate) struct Objects<'a> {
     pub(crate) enrolled_servers: BTreeSet<Server>,
 }
 
-/// Returns the template from which a server's pod was created.
-pub(crate) fn template_of(pod: &Pod) -> Template {
-    let text = pod.annotations().get(&template_key());
-    split_template(text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
+/// The contents of [`Template::settings`], which holds them as JSON text.
+///
+/// Pods restart when that text changes, so it must match that of earlier operator versions: the
+/// fields are in alphabetical order, and flags are omitted when false.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct TemplateSettings {
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    etcd: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    join_tokens: bool,
+    resources: Value,
 }
 
-fn split_template(mut fields: BTreeMap<String, Value>) -> Template {
+impl TemplateSettings {
+    fn of(template: &Template) -> Self {
+        serde_json::from_str(&template.settings).unwrap_or_default()
+    }
+}
+
+/// Returns the template from which a server's pod was created. It reverses [`join_template`].
+pub(crate) fn template_of(pod: &Pod) -> Template {
+    let text = pod.annotations().get(&template_key());
+    let mut fields: BTreeMap<String, Value> =
+        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     let image =
         fields.remove("image").as_ref().and_then(Value::as_str).unwrap_or_default().to_owned();
     Template { image, settings: json!(fields).to_string() }
@@ -87,7 +106,7 @@ fn join_template(template: &Template) -> Value {
 
 /// Returns whether servers with this template create and redeem join tokens.
 pub(crate) fn uses_tokens(template: &Template) -> bool {
-    join_template(template)["joinTokens"] == true
+    TemplateSettings::of(template).join_tokens
 }
 
 /// Returns the key under which the secret with the certificates holds a server's join token.
@@ -153,15 +172,12 @@ impl<'a> Objects<'a> {
     /// Returns the desired template.
     pub(crate) fn template(&self) -> Template {
         let spec = &self.resource.spec;
-        let mut template = json!({ "image": spec.image, "resources": spec.resources });
-        // Omitted by default, so that the template matches those of earlier operator versions.
-        if spec.etcd {
-            template["etcd"] = true.into();
-        }
-        if spec.join_tokens {
-            template["joinTokens"] = true.into();
-        }
-        split_template(from_json(template))
+        let settings = TemplateSettings {
+            etcd: spec.etcd,
+            join_tokens: spec.join_tokens,
+            resources: json!(spec.resources),
+        };
+        Template { image: spec.image.clone(), settings: json!(settings).to_string() }
     }
 
     pub(crate) fn pull_policy(&self) -> &str {
@@ -170,11 +186,8 @@ impl<'a> Objects<'a> {
 
     /// Returns the name of the pod for a task that runs before an image change.
     pub(crate) fn task_name(&self, task: &str) -> String {
-        format!(
-            "{}-{task}-{:08x}",
-            self.name(),
-            crc32fast::hash(join_template(&self.template()).to_string().as_bytes())
-        )
+        let template_text = join_template(&self.template()).to_string();
+        format!("{}-{task}-{:08x}", self.name(), crc32fast::hash(template_text.as_bytes()))
     }
 
     fn labels(&self, server: Option<Server>) -> Value {

@@ -73,9 +73,9 @@ impl GroupServer {
         let from = incoming().map_or(Node::from(self.server.me), |incoming| incoming.from);
         let raft = self.server.raft();
 
-        // Wait for the reply before proposing: the entry may be executed before `propose` returns.
+        // Register for the reply first, because the entry may be executed before `propose` returns.
         let entry = command_entry(from, &command);
-        let reply = self.state.await_reply(entry.clone());
+        let reply = self.state.register_waiter(entry.clone());
         let (_, term) = raft.propose(entry).await.ok()?;
         let deposed = async {
             while raft.state().role == Role::Leader && raft.state().term == term {

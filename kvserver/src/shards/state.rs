@@ -102,7 +102,7 @@ impl GroupState {
     }
 
     /// Returns a receiver for the reply from the next execution of this log entry on this server.
-    pub(super) fn await_reply(&self, entry: Vec<u8>) -> oneshot::Receiver<Reply> {
+    pub(super) fn register_waiter(&self, entry: Vec<u8>) -> oneshot::Receiver<Reply> {
         let (reply, receiver) = oneshot::channel();
         let mut waiters = self.waiters.borrow_mut();
         waiters.retain(|waiter| !waiter.reply.is_closed());

@@ -16,8 +16,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+/// Identifies a change. The first one is 1.
+pub(crate) type ChangeId = usize;
+
 /// The number that enables no change, so that the student's code runs as it is.
-pub(crate) const UNCHANGED: usize = 0;
+pub(crate) const UNCHANGED: ChangeId = 0;
 /// Changes from earlier parts are added until there are at least this many.
 const MIN_CHANGES: usize = 150;
 

@@ -1,9 +1,11 @@
 //! Replays a run with each change that can affect it. All questions are based on these replays.
 
-use crate::changed::UNCHANGED;
+use crate::changed::{ChangeId, UNCHANGED};
 use crate::fork::Fork;
 use crate::maker::QuestionGenerator;
-use crate::played::{ChangeEffect, Failures, Outcomes, ReplayedRun, Run, consequence};
+use crate::played::{
+    ChangeEffect, Failures, ForkOutcomes, Outcomes, ReplayedRun, Run, consequence,
+};
 use crate::run::Trace;
 use labs::error::CliError;
 use std::collections::BTreeMap;
@@ -14,20 +16,22 @@ impl QuestionGenerator {
     pub(crate) fn replay_with_changes(&mut self, run: Run) -> Result<ReplayedRun, CliError> {
         let run = if self.with_scripts { self.as_script(&run)? } else { run };
         let records = run.trace.records();
-        let numbers = self.reachable_changes(&run)?;
-        let effects = self.measure_effects(&run, &records, &numbers)?;
+        let changes = self.reachable_changes(&run)?;
+        let effects = self.measure_effects(&run, &records, &changes)?;
 
-        // Group the changes by where they first make a difference, and then by its outcome.
-        let mut forks: BTreeMap<usize, (Fork, Outcomes)> = BTreeMap::new();
-        for (number, effect) in &effects {
+        // Group the changes by the position of their fork, and then by their outcome there.
+        let mut forks: BTreeMap<usize, ForkOutcomes> = BTreeMap::new();
+        for (change, effect) in &effects {
             let Some((fork, outcome)) = &effect.fork else { continue };
-            let (_, outcomes) = forks.entry(fork.position).or_insert((*fork, Outcomes::new()));
-            outcomes.entry(outcome.clone()).or_default().push(*number);
+            let group = forks
+                .entry(fork.position)
+                .or_insert(ForkOutcomes { fork: *fork, outcomes: Outcomes::new() });
+            group.outcomes.entry(outcome.clone()).or_default().push(*change);
         }
 
         // Drop the outcomes that read the same as that of the unchanged code.
-        let mut forks: Vec<(Fork, Outcomes)> = forks.into_values().collect();
-        for (fork, outcomes) in &mut forks {
+        let mut forks: Vec<ForkOutcomes> = forks.into_values().collect();
+        for ForkOutcomes { fork, outcomes } in &mut forks {
             outcomes.remove(&fork.outcome(&records[fork.position..]));
         }
         Ok(ReplayedRun { run, records, forks, effects })
@@ -35,14 +39,13 @@ impl QuestionGenerator {
 
     /// Returns this run's forks that no question has used yet. Forks in functions that have not
     /// been asked about come first.
-    pub(crate) fn unused_forks<'a>(
-        &mut self,
-        replayed: &'a ReplayedRun,
-    ) -> Vec<&'a (Fork, Outcomes)> {
+    pub(crate) fn unused_forks<'a>(&mut self, replayed: &'a ReplayedRun) -> Vec<&'a ForkOutcomes> {
         let mut forks: Vec<_> = replayed.forks.iter().collect();
-        forks.retain(|(fork, _)| !self.used_forks.contains(&replayed.fork_id(*fork)));
+        forks.retain(|ForkOutcomes { fork, .. }| {
+            !self.used_forks.contains(&replayed.fork_id(*fork))
+        });
         self.rng.shuffle(&mut forks);
-        forks.sort_by_key(|(_, outcomes)| {
+        forks.sort_by_key(|ForkOutcomes { outcomes, .. }| {
             self.used_functions.contains(&self.function_name(outcomes))
         });
         forks
@@ -53,15 +56,15 @@ impl QuestionGenerator {
         &self,
         run: &Run,
         records: &[Record],
-        numbers: &[usize],
-    ) -> Result<BTreeMap<usize, ChangeEffect>, CliError> {
-        self.replay_each(run, numbers, |changed: Trace| {
+        changes: &[ChangeId],
+    ) -> Result<BTreeMap<ChangeId, ChangeEffect>, CliError> {
+        self.replay_each(run, changes, |replay: Trace| {
             let mut effect = ChangeEffect {
                 fork: None,
-                rule_consequence: consequence(&changed.line, Failures::RulesOnly),
-                consequence: consequence(&changed.line, Failures::All),
+                rule_consequence: consequence(&replay.line, Failures::RulesOnly),
+                consequence: consequence(&replay.line, Failures::All),
             };
-            if let Some((index, changed_records)) = run.trace.diverges_from(&changed)
+            if let Some((index, changed_records)) = run.trace.diverges_from(&replay)
                 && let Some(fork) = Fork::at(records, index, &changed_records)
             {
                 effect.fork = Some((fork, fork.outcome(&changed_records)));
@@ -75,15 +78,16 @@ impl QuestionGenerator {
     pub(crate) fn is_repeatable(
         &self,
         replayed: &ReplayedRun,
-        changes: &[usize],
+        changes: &[ChangeId],
     ) -> Result<bool, CliError> {
-        let original = &replayed.run.trace;
-        let is_same = self
-            .replay_each(&replayed.run, &[UNCHANGED], |replay| Some(replay.is_same_as(original)))?;
-        if is_same.get(&UNCHANGED) != Some(&true) {
+        // Rerun the original code. A replay that gives no result counts as different.
+        let mut replays = self.replay_each(&replayed.run, &[UNCHANGED], Some)?;
+        let Some(replay) = replays.remove(&UNCHANGED) else { return Ok(false) };
+        if !replay.is_same_as(&replayed.run.trace) {
             return Ok(false);
         }
 
+        // Rerun the changes.
         let effects = self.measure_effects(&replayed.run, &replayed.records, changes)?;
         Ok(changes.iter().all(|change| effects.get(change) == replayed.effects.get(change)))
     }
@@ -96,7 +100,7 @@ impl QuestionGenerator {
 
     /// Returns the function that contains the first change that leads to one of these outcomes.
     fn function_name(&self, outcomes: &Outcomes) -> String {
-        let Some(number) = outcomes.values().flatten().next() else { return String::new() };
-        self.change(*number).function.clone()
+        let Some(change) = outcomes.values().flatten().next() else { return String::new() };
+        self.change(*change).function.clone()
     }
 }

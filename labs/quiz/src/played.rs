@@ -1,5 +1,6 @@
 //! A run, and how each change affects it.
 
+use crate::changed::ChangeId;
 use crate::fork::{Fork, Outcome};
 use crate::run::Trace;
 use labs::step::Script;
@@ -27,8 +28,14 @@ pub(crate) struct ScriptFile {
     pub(crate) path: PathBuf,
 }
 
-/// The possible outcomes at a fork, each with the numbers of the changes that lead to it.
-pub(crate) type Outcomes = BTreeMap<Outcome, Vec<usize>>;
+/// The possible outcomes at a fork, each with the changes that lead to it.
+pub(crate) type Outcomes = BTreeMap<Outcome, Vec<ChangeId>>;
+
+/// A fork, and what the changes make the server do there.
+pub(crate) struct ForkOutcomes {
+    pub(crate) fork: Fork,
+    pub(crate) outcomes: Outcomes,
+}
 
 /// Identifies a fork among those of all runs.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -43,11 +50,10 @@ pub(crate) struct ForkId {
 pub(crate) struct ReplayedRun {
     pub(crate) run: Run,
     pub(crate) records: Vec<Record>,
-    /// The forks at which some change makes a server behave differently, with the outcomes of these
-    /// changes.
-    pub(crate) forks: Vec<(Fork, Outcomes)>,
+    /// The forks at which some change makes a server behave differently.
+    pub(crate) forks: Vec<ForkOutcomes>,
     /// The changes whose runs finished, with their effects.
-    pub(crate) effects: BTreeMap<usize, ChangeEffect>,
+    pub(crate) effects: BTreeMap<ChangeId, ChangeEffect>,
 }
 
 /// The effect of a change on a run.
@@ -73,22 +79,22 @@ pub(crate) enum Failures {
 
 impl ReplayedRun {
     /// Returns the consequence of each change that has one.
-    pub(crate) fn consequences(&self, failures: Failures) -> BTreeMap<usize, &str> {
+    pub(crate) fn consequences(&self, failures: Failures) -> BTreeMap<ChangeId, &str> {
         let mut reports = BTreeMap::new();
-        for (number, effect) in &self.effects {
+        for (change, effect) in &self.effects {
             let report = match failures {
                 Failures::RulesOnly => &effect.rule_consequence,
                 Failures::All => &effect.consequence,
             };
             if let Some(report) = report {
-                reports.insert(*number, report.as_str());
+                reports.insert(*change, report.as_str());
             }
         }
         reports
     }
 
     /// Whether the test still passes with this change.
-    pub(crate) fn passes(&self, change: usize) -> bool {
+    pub(crate) fn passes(&self, change: ChangeId) -> bool {
         self.effects
             .get(&change)
             .and_then(|effect| effect.consequence.as_deref())

@@ -5,7 +5,7 @@ use crate::changed::{MutatedProgram, UNCHANGED, with_change};
 use crate::cli::Arguments;
 use crate::fork::{Fork, describe_state};
 use crate::maker::QuestionGenerator;
-use crate::played::ReplayedRun;
+use crate::played::{ForkOutcomes, ReplayedRun};
 use crate::question::{Moment, change_location, format_diff};
 use crate::run::Trace;
 use crate::what_next::{Rows, format_table};
@@ -196,7 +196,7 @@ impl QuestionGenerator {
     fn visible_change_in(&mut self, replayed: &ReplayedRun) -> Option<(usize, Moment)> {
         let script = &replayed.run.script.as_ref()?.script;
         let mut divergences = Vec::new();
-        for (fork, outcomes) in self.unused_forks(replayed) {
+        for ForkOutcomes { fork, outcomes } in self.unused_forks(replayed) {
             let changes =
                 outcomes.values().flatten().filter(|number| self.belongs_to_part(**number));
             divergences.extend(changes.map(|number| (*number, fork.step.t_ns)));

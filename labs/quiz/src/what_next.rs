@@ -3,7 +3,7 @@
 
 use crate::fork::{Fork, Outcome, choices, describe_state, is_action};
 use crate::maker::QuestionGenerator;
-use crate::played::{Outcomes, ReplayedRun};
+use crate::played::{ForkOutcomes, Outcomes, ReplayedRun};
 use crate::question::{Choice, Moment, Question, change_location, describe_change};
 use crate::run::Step;
 use labs::error::CliError;
@@ -61,7 +61,7 @@ impl QuestionGenerator {
         replayed: &ReplayedRun,
         is_about_own_code: bool,
     ) -> Result<Option<Question>, CliError> {
-        for (fork, outcomes) in self.unused_forks(replayed) {
+        for ForkOutcomes { fork, outcomes } in self.unused_forks(replayed) {
             if outcomes.len() < MIN_WRONG_ANSWERS {
                 continue;
             }

@@ -63,7 +63,8 @@ pub fn end_run(ending: Ending) -> ! {
 
 /// Returns the ending for a breach. `sentence` says what happened, and `expected` what should have.
 pub fn breach(sentence: String, expected: &str, quotes: &[Quote]) -> Ending {
-    // An expectation has no field for quotes, so they go in that for a script's line.
+    // `Expectation` has no field for quotes. Store them in `line`, which otherwise holds a line of
+    // a script.
     let lines: Vec<String> =
         quotes.iter().map(|Quote { label, text }| format!("{label}\t{text}")).collect();
     let line = Some(lines.join("\n").into());

@@ -19,14 +19,18 @@ const ALL: Set = Set::first(5);
 /// The number of commands that s2 misses if it is to need a snapshot.
 const MISSED_COMMANDS: u32 = 20;
 
-/// The request whose reply is late.
+/// The request whose reply is late, and how s2 answers it if the request itself arrives on time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    PreVote { is_granted: bool },
-    Vote { is_granted: bool },
+    GrantedPreVote,
+    RefusedPreVote,
+    GrantedVote,
+    RefusedVote,
     Heartbeat,
-    Entries { is_accepted: bool },
-    Chunk { is_last: bool },
+    AcceptedEntries,
+    RejectedEntries,
+    FirstChunk,
+    LastChunk,
     Read,
     TimeoutNow,
 }
@@ -45,16 +49,16 @@ struct Case {
 pub(crate) fn rows(part: Part) -> Vec<Row> {
     let kinds = match part {
         Part::Elections => vec![
-            Kind::PreVote { is_granted: true },
-            Kind::PreVote { is_granted: false },
-            Kind::Vote { is_granted: true },
-            Kind::Vote { is_granted: false },
+            Kind::GrantedPreVote,
+            Kind::RefusedPreVote,
+            Kind::GrantedVote,
+            Kind::RefusedVote,
             Kind::Heartbeat,
         ],
         Part::Replication | Part::Persistence => {
-            vec![Kind::Entries { is_accepted: true }, Kind::Entries { is_accepted: false }]
+            vec![Kind::AcceptedEntries, Kind::RejectedEntries]
         }
-        Part::Snapshots => vec![Kind::Chunk { is_last: true }, Kind::Chunk { is_last: false }],
+        Part::Snapshots => vec![Kind::LastChunk, Kind::FirstChunk],
         Part::Reads => vec![Kind::Read],
         Part::Membership => vec![Kind::TimeoutNow],
     };
@@ -83,8 +87,8 @@ pub(crate) fn same_term_rows() -> Vec<Row> {
     let part = Part::Elections;
     let case = |kind, role| Case { kind, role, terms_later: 0, is_request_late: false, part };
     let cases = [
-        case(Kind::Vote { is_granted: true }, Role::PreCandidate),
-        case(Kind::Vote { is_granted: false }, Role::PreCandidate),
+        case(Kind::GrantedVote, Role::PreCandidate),
+        case(Kind::RefusedVote, Role::PreCandidate),
         case(Kind::Heartbeat, Role::Follower),
         case(Kind::Heartbeat, Role::PreCandidate),
     ];
@@ -96,9 +100,12 @@ impl Kind {
     /// one of each pair of kinds is enough.
     fn has_late_request_rows(self) -> bool {
         match self {
-            Kind::PreVote { is_granted } | Kind::Vote { is_granted } => is_granted,
-            Kind::Entries { is_accepted } => !is_accepted,
-            Kind::Chunk { is_last } => !is_last,
+            Kind::GrantedPreVote | Kind::GrantedVote | Kind::RejectedEntries | Kind::FirstChunk => {
+                true
+            }
+            Kind::RefusedPreVote | Kind::RefusedVote | Kind::AcceptedEntries | Kind::LastChunk => {
+                false
+            }
             Kind::Heartbeat | Kind::Read | Kind::TimeoutNow => true,
         }
     }
@@ -106,23 +113,25 @@ impl Kind {
     fn includes(self, packet: &Packet) -> bool {
         let req = packet.message.request();
         match self {
-            Kind::PreVote { .. } => matches!(req, Req::PreVote(_)),
-            Kind::Vote { .. } => matches!(req, Req::Vote(_)),
-            Kind::Heartbeat | Kind::Entries { .. } | Kind::Read => matches!(req, Req::Append(_)),
-            Kind::Chunk { .. } => matches!(req, Req::Install(_)),
+            Kind::GrantedPreVote | Kind::RefusedPreVote => matches!(req, Req::PreVote(_)),
+            Kind::GrantedVote | Kind::RefusedVote => matches!(req, Req::Vote(_)),
+            Kind::Heartbeat | Kind::AcceptedEntries | Kind::RejectedEntries | Kind::Read => {
+                matches!(req, Req::Append(_))
+            }
+            Kind::FirstChunk | Kind::LastChunk => matches!(req, Req::Install(_)),
             Kind::TimeoutNow => matches!(req, Req::TimeoutNow(_)),
         }
     }
 
     fn phrase(self) -> &'static str {
         match self {
-            Kind::PreVote { .. } => "a pre-vote request",
-            Kind::Vote { .. } => "a vote request",
+            Kind::GrantedPreVote | Kind::RefusedPreVote => "a pre-vote request",
+            Kind::GrantedVote | Kind::RefusedVote => "a vote request",
             Kind::Heartbeat => "a heartbeat",
-            Kind::Entries { is_accepted: true } => "entries",
-            Kind::Entries { is_accepted: false } => "entries that leave a gap in its log",
-            Kind::Chunk { is_last: true } => "the last chunk of a snapshot",
-            Kind::Chunk { is_last: false } => "the first chunk of a snapshot",
+            Kind::AcceptedEntries => "entries",
+            Kind::RejectedEntries => "entries that leave a gap in its log",
+            Kind::LastChunk => "the last chunk of a snapshot",
+            Kind::FirstChunk => "the first chunk of a snapshot",
             Kind::Read => "heartbeats to confirm reads",
             Kind::TimeoutNow => "TimeoutNow",
         }
@@ -154,7 +163,7 @@ impl Case {
         };
         let delay = match self.kind {
             _ if self.is_request_late => "s2 gets the request, and s1 the reply,",
-            Kind::PreVote { is_granted: false } | Kind::Vote { is_granted: false } => {
+            Kind::RefusedPreVote | Kind::RefusedVote => {
                 "s2 still has a leader, and s1 gets its reply"
             }
             _ => "s1 gets the reply",
@@ -163,27 +172,22 @@ impl Case {
     }
 
     fn play(self, cluster: &mut Cluster) -> ScenarioResult {
-        // Let s1 send its request, and hold back either the request or the reply.
+        // Let s1 send its request, and take it out of the network.
         self.play_first_term(cluster)?;
         self.send_request(cluster)?;
         let is_request =
             |packet: &Packet| (packet.from, packet.to) == (S1, S2) && self.kind.includes(packet);
-        let mut late = cluster.take(&is_request);
-        if !self.is_request_late {
-            late = self.collect_replies(late, cluster)?;
-        }
+        let requests = cluster.take(&is_request);
 
-        // Let terms pass. A late request reaches s2 only after s2 has learned of the current term.
-        self.take_role(cluster)?;
+        // Let terms pass, either before s2 gets the request or after it has replied.
+        let late_replies;
         if self.is_request_late {
-            let term = cluster.state(S1).term;
-            cluster.fire(S1, Timer::Heartbeat)?;
-            cluster.lead_until(S1, Set::of([S2]), "reach s2", &|cluster| {
-                (cluster.state(S2).term, cluster.state(S2).leader_id) == (term, Some(S1))
-            })?;
-            // Discard what s2 has sent so far, so that only the late replies are collected.
-            cluster.take(&|packet| packet.from == S2);
-            late = self.collect_replies(late, cluster)?;
+            self.take_role(cluster)?;
+            announce_term_to_s2(cluster)?;
+            late_replies = self.collect_replies(requests, cluster)?;
+        } else {
+            late_replies = self.collect_replies(requests, cluster)?;
+            self.take_role(cluster)?;
         }
         if self.role == Role::Leader {
             self.start_decisions(cluster)?;
@@ -192,7 +196,7 @@ impl Case {
         // Deliver the late replies, which must not complete a quorum.
         let before = cluster.state(S1);
         let mut witnesses = Vec::new();
-        for reply in late {
+        for reply in late_replies {
             witnesses.extend(deliver_late(cluster, reply)?);
         }
         self.check_decisions(cluster, before, witnesses)
@@ -204,8 +208,8 @@ impl Case {
         cluster.settle()?;
         let without_s2 = ALL - Set::of([S2]);
         match self.kind {
-            Kind::Entries { is_accepted: false } => cluster.commit(S5, without_s2, 1),
-            Kind::Chunk { .. } => {
+            Kind::RejectedEntries => cluster.commit(S5, without_s2, 1),
+            Kind::FirstChunk | Kind::LastChunk => {
                 cluster.commit(S5, without_s2, MISSED_COMMANDS)?;
                 cluster.snapshot(S1)
             }
@@ -224,18 +228,18 @@ impl Case {
         // s2 grants a vote only if it has no leader. All other requests need s1 as the leader.
         cluster.lose_all();
         match self.kind {
-            Kind::PreVote { is_granted: true } | Kind::Vote { is_granted: true } => {
+            Kind::GrantedPreVote | Kind::GrantedVote => {
                 cluster.forget_leader(s2)?;
             }
-            Kind::PreVote { .. } | Kind::Vote { .. } => {}
+            Kind::RefusedPreVote | Kind::RefusedVote => {}
             _ => cluster.promote(S1, helpers, Role::Leader)?,
         }
 
         match self.kind {
-            Kind::PreVote { .. } => cluster.fire(S1, Timer::Election),
-            Kind::Vote { .. } => cluster.promote(S1, helpers, Role::Candidate),
-            Kind::Heartbeat | Kind::Entries { is_accepted: false } => Ok(()),
-            Kind::Entries { is_accepted: true } => {
+            Kind::GrantedPreVote | Kind::RefusedPreVote => cluster.fire(S1, Timer::Election),
+            Kind::GrantedVote | Kind::RefusedVote => cluster.promote(S1, helpers, Role::Candidate),
+            Kind::Heartbeat | Kind::RejectedEntries => Ok(()),
+            Kind::AcceptedEntries => {
                 // These entries reach further than the log of s1 will in a later term.
                 for _ in 0..5 {
                     cluster.propose(S1)?;
@@ -244,8 +248,8 @@ impl Case {
                     cluster.log_end(S2) == cluster.log_end(S1)
                 })
             }
-            Kind::Chunk { is_last: false } => cluster.lead_until(S1, s2, "send a chunk", &is_sent),
-            Kind::Chunk { is_last: true } => {
+            Kind::FirstChunk => cluster.lead_until(S1, s2, "send a chunk", &is_sent),
+            Kind::LastChunk => {
                 let is_installed = |packet: &Packet| match packet.message {
                     Message::Reply(_, Rep::Install(reply)) => reply.installed,
                     _ => false,
@@ -345,52 +349,34 @@ impl Case {
         self,
         cluster: &mut Cluster,
         before: State,
-        mut witnesses: Vec<Witness>,
+        witnesses: Vec<Witness>,
     ) -> ScenarioResult {
-        let is_leader = self.role == Role::Leader;
-        if is_leader {
+        if self.role == Role::Leader {
             cluster.fire(S1, Timer::Heartbeat)?;
         }
         cluster.deliver_until(&|packet| Set::of([S1, S3]).has_ends_of(packet), &|cluster| {
             decision(cluster, before).is_some()
         })?;
+        if let Some(decision) = decision(cluster, before) {
+            return Err(decision.to_failure(cluster, before, witnesses));
+        }
+        if self.role != Role::Leader {
+            return Ok(());
+        }
 
-        let mut outcome = decision(cluster, before);
         // A leader must also fail its quorum check, unless the reply has the current term. Such a
         // reply shows that s2 is alive, although not since when.
-        if outcome.is_none() && is_leader && !self.is_request_late && self.terms_later > 0 {
+        let reply_has_current_term = self.is_request_late || self.terms_later == 0;
+        if !reply_has_current_term {
             cluster.fire(S1, Timer::Quorum)?;
             if cluster.is_leader(S1) {
-                outcome = Some(Decision::QuorumCheck);
+                return Err(Decision::QuorumCheck.to_failure(cluster, before, witnesses));
             }
-        } else if outcome.is_none() && self.kind == Kind::Read && is_leader {
-            return await_read(cluster);
+        } else if self.kind == Kind::Read {
+            // s1 must still confirm the read once s4 replies too.
+            await_read(cluster)?;
         }
-        let Some(outcome) = outcome else { return Ok(()) };
-
-        witnesses.extend(match outcome {
-            Decision::Commit => {
-                cluster.decision_without_quorum(LeaderDecision::Commit(before.commit_index + 1))
-            }
-            Decision::Read => cluster.decision_without_quorum(LeaderDecision::Read),
-            _ => Vec::new(),
-        });
-        let (source, action, since) = match outcome {
-            Decision::Election => ("thesis §9.6", "started an election", "it asked again"),
-            Decision::Leadership => ("§5.2", "became the leader", "it asked again"),
-            Decision::Commit => ("§5.3", "committed a new command", "it was proposed"),
-            Decision::Read => ("thesis §6.4", "confirmed a new read", "that read arrived"),
-            Decision::QuorumCheck => ("thesis §6.2", "passed a quorum check", "the last check"),
-        };
-        let failure = unmet(
-            source,
-            format!("s1 {action}, although at most s3 had sent a reply since {since}."),
-            "It should have needed current replies from two of the four other servers. A reply \
-             counts only for the request that it answers.",
-            witnesses,
-        );
-        let is_unsafe = matches!(outcome, Decision::Leadership | Decision::Commit);
-        Err(if is_unsafe { failure.losing_data() } else { failure })
+        Ok(())
     }
 }
 
@@ -402,6 +388,50 @@ enum Decision {
     Commit,
     Read,
     QuorumCheck,
+}
+
+impl Decision {
+    /// Returns the failure for s1 making this decision without a quorum, after the state `before`.
+    fn to_failure(
+        self,
+        cluster: &Cluster,
+        before: State,
+        mut witnesses: Vec<Witness>,
+    ) -> Expectation {
+        match self {
+            Decision::Commit => {
+                let commit = LeaderDecision::Commit(before.commit_index + 1);
+                witnesses.extend(cluster.decision_without_quorum(commit));
+            }
+            Decision::Read => {
+                witnesses.extend(cluster.decision_without_quorum(LeaderDecision::Read))
+            }
+            Decision::Election | Decision::Leadership | Decision::QuorumCheck => {}
+        }
+
+        let failure = |source: &str, action: &str, since: &str| {
+            unmet(
+                source,
+                format!("s1 {action}, although at most s3 had sent a reply since {since}."),
+                "It should have needed current replies from two of the four other servers. A reply \
+                 counts only for the request that it answers.",
+                witnesses,
+            )
+        };
+        match self {
+            Decision::Election => failure("thesis §9.6", "started an election", "it asked again"),
+            Decision::Leadership => {
+                failure("§5.2", "became the leader", "it asked again").losing_data()
+            }
+            Decision::Commit => {
+                failure("§5.3", "committed a new command", "it was proposed").losing_data()
+            }
+            Decision::Read => failure("thesis §6.4", "confirmed a new read", "that read arrived"),
+            Decision::QuorumCheck => {
+                failure("thesis §6.2", "passed a quorum check", "the last check")
+            }
+        }
+    }
 }
 
 /// Returns what s1 has decided since it had this state.
@@ -417,6 +447,18 @@ fn decision(cluster: &Cluster, before: State) -> Option<Decision> {
         (Role::Follower | Role::PreCandidate, Role::Candidate) => Some(Decision::Election),
         _ => None,
     }
+}
+
+/// Lets s2 learn the current term from s1, which is the leader.
+fn announce_term_to_s2(cluster: &mut Cluster) -> ScenarioResult {
+    let term = cluster.state(S1).term;
+    cluster.fire(S1, Timer::Heartbeat)?;
+    cluster.lead_until(S1, Set::of([S2]), "reach s2", &|cluster| {
+        (cluster.state(S2).term, cluster.state(S2).leader_id) == (term, Some(S1))
+    })?;
+    // Discard what s2 has sent so far, so that only the late replies are collected.
+    cluster.take(&|packet| packet.from == S2);
+    Ok(())
 }
 
 /// Delivers a late reply to s1, which must ignore it. Returns the record of its arrival.

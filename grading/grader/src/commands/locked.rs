@@ -8,7 +8,7 @@
 //! directly, and every other program in the sandbox.
 
 use crate::runner::cargo_config::CargoConfig;
-use crate::runner::prepared::program_path;
+use crate::runner::prepared::judge_file;
 use crate::runner::python;
 use crate::runner::workshop::{Product, SERVICE};
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
@@ -156,9 +156,9 @@ fn judge_for_package(raft_judge: &Path, package_dir: &Path) -> PathBuf {
     let folder = raft_judge.parent().unwrap_or(raft_judge);
     let package = package_dir.file_name().unwrap_or_default().to_string_lossy();
     if package_dir.parent().is_some_and(|parent| parent.ends_with(scenario::PROJECTS_DIR)) {
-        program_path(folder, Product::Project(&package))
+        judge_file(folder, Product::Project(&package))
     } else if package == "kvserver" {
-        program_path(folder, SERVICE)
+        judge_file(folder, SERVICE)
     } else {
         raft_judge.to_owned()
     }

@@ -1,9 +1,13 @@
 //! Turns test results into grades, and stores them.
 //!
-//! `record` defines the results and `store` their files. `gradebook` combines them with the rubric,
-//! each `member`'s `attempts`, late days and adjustments, and `summary` and `spreadsheet` write the
-//! outcome. `keep` restores the work in the `ledger` if a change would lower points, `released`
-//! withholds those of copied solutions, and `questions` lists what staff must decide.
+//! 1. The test results of each submission ([`record`]) are stored in the grades folder ([`store`]).
+//! 2. For each student ([`member`]) and part, one submitted version counts ([`attempts`]). If newer
+//!    input would lower a grade, the work that counted before still does ([`keep`], [`ledger`]).
+//!    Copies of a published solution earn no points ([`released`]).
+//! 3. The rubric, late penalties and manual adjustments turn the results into grades
+//!    ([`gradebook`]).
+//! 4. The grades are written as tables and pages ([`summary`], `spreadsheet`), along with what
+//!    staff must still decide ([`questions`]).
 
 pub mod attempts;
 pub mod choices;

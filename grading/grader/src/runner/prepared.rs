@@ -2,8 +2,11 @@
 //! which contain no student code, and the list of tests.
 //!
 //! A *judge* is a test program built from the starter alone. It tests a student's code that runs in
-//! other processes, which is called judging *apart*. This module also remembers under which
-//! conditions the reference solution has passed, so that it need not be graded before every run.
+//! other processes, which is called judging *apart*. A [`Product`] tells the workshop which judge
+//! to build, and a [`Binary`] is the resulting file.
+//!
+//! This module also remembers under which conditions the reference solution has passed, so that it
+//! need not be graded before every run.
 
 use crate::grades::record::{GradingConditions, Test};
 use crate::grades::store::hash;
@@ -24,9 +27,32 @@ const JUDGE_FILE: &str = "judge";
 /// The file name of the service's judge, which is in the same folder as lab 2's.
 const SERVICE_JUDGE_FILE: &str = "service-judge";
 
-/// The conditions under which a part was graded: its name, its grading conditions, and the resource
-/// limits.
-pub type PartConditions = (String, GradingConditions, CourseLimits);
+/// The conditions under which a part was graded.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredConditions", into = "StoredConditions")]
+pub struct PartConditions {
+    /// The name of the part.
+    pub part: String,
+    /// How its tests were run.
+    pub grading: GradingConditions,
+    /// The resource limits.
+    pub limits: CourseLimits,
+}
+
+/// [`PartConditions`] as existing files store them: in a JSON array.
+type StoredConditions = (String, GradingConditions, CourseLimits);
+
+impl From<StoredConditions> for PartConditions {
+    fn from((part, grading, limits): StoredConditions) -> Self {
+        PartConditions { part, grading, limits }
+    }
+}
+
+impl From<PartConditions> for StoredConditions {
+    fn from(PartConditions { part, grading, limits }: PartConditions) -> Self {
+        (part, grading, limits)
+    }
+}
 
 /// A record of the reference solution's successful runs.
 #[derive(Default, Serialize, Deserialize)]
@@ -43,10 +69,9 @@ struct ReferenceRecord {
 pub struct KitArtifacts {
     /// The file that records the conditions under which the reference passed.
     record_path: PathBuf,
-    /// The lab 2 test program, built from the starter. It tests a student's Raft in another
-    /// process, never the stub that it contains.
+    /// The judge for lab 2.
     pub judge: Binary,
-    /// The same for labs 1, 3, 5 and 6.
+    /// The judge for labs 1, 3, 5 and 6.
     pub service_judge: Binary,
     /// All graded tests, in course order.
     pub listed_tests: Vec<Listed>,
@@ -69,7 +94,7 @@ impl KitArtifacts {
     }
 
     /// Like [`KitArtifacts::load_or_build`], but builds only what these parts need. The tests of
-    /// the other programs are the [stored](KitArtifacts::stored_tests) ones.
+    /// the other judges are the [stored](KitArtifacts::stored_tests) ones.
     ///
     /// # Errors
     /// See [`KitArtifacts::load_or_build`].
@@ -79,13 +104,13 @@ impl KitArtifacts {
         parts: &[String],
     ) -> Result<KitArtifacts, CliError> {
         let folder = kit.root.join(KITS_DIR).join(&kit.version);
-        let programs = test_programs(kit, parts);
+        let judges = judges_of_parts(kit, parts);
         let mut listed_tests = KitArtifacts::stored_tests(kit);
-        listed_tests.retain(|test| !programs.contains(&test_program(kit, &test.part)));
-        for program in programs {
-            match built_tests(&folder, program) {
+        listed_tests.retain(|test| !judges.contains(&judge_of_part(kit, &test.part)));
+        for judge in judges {
+            match built_tests(&folder, judge) {
                 Some(tests) => listed_tests.extend(tests),
-                None => listed_tests.extend(build(kit, workshop, &folder, program)?),
+                None => listed_tests.extend(build(kit, workshop, &folder, judge)?),
             }
         }
         listed_tests
@@ -102,10 +127,10 @@ impl KitArtifacts {
     /// Returns whether everything that these parts need has been built.
     pub fn is_built(kit: &Kit, parts: &[String]) -> bool {
         let folder = kit.root.join(KITS_DIR).join(&kit.version);
-        test_programs(kit, parts).into_iter().all(|program| built_tests(&folder, program).is_some())
+        judges_of_parts(kit, parts).into_iter().all(|judge| built_tests(&folder, judge).is_some())
     }
 
-    /// Returns the tests in course order, from the copy of the test programs' list that
+    /// Returns the tests in course order, from the copy of the judges' lists that
     /// `cargo kit book --tables` stores. This works before anything is built.
     pub fn stored_tests(kit: &Kit) -> Vec<Listed> {
         let position = |test: &Listed| kit.student_files.position(&test.part).ok();
@@ -118,15 +143,16 @@ impl KitArtifacts {
         tests
     }
 
-    /// Returns the program that judges a student's program from outside.
+    /// Returns the judge for what the workshop has built from a student's code.
     pub fn judge_for(&self, product: Product<'_>) -> Binary {
         match product {
-            // The instructor's own setting must not replace the student's core.
+            // Clear the variable that names an external Raft program. If the instructor has set it,
+            // the judge would test that program instead of the student's.
             Product::Cores => self.judge.with_variable(scenario::external::COMMAND_VAR, ""),
             Product::Tests(_) => self.service_judge.clone(),
             Product::Project(_) => {
                 let folder = self.judge.directory();
-                Binary::at(program_path(folder, product), folder.to_owned())
+                Binary::at(judge_file(folder, product), folder.to_owned())
             }
         }
     }
@@ -148,14 +174,16 @@ impl KitArtifacts {
     pub fn record_reference(&self, conditions: &[PartConditions], times: &ReferenceTimes) {
         let mut record = self.load_record();
 
-        // Forget a part's runs if they were judged the other way. Only one time is stored per
-        // test, and it depends on whether the test is judged apart.
-        record.conditions.retain(|(part, old, _)| {
-            !conditions.iter().any(|(other, new, _)| other == part && new.apart != old.apart)
-        });
-        let mut new = conditions.to_vec();
-        new.retain(|part| !record.conditions.contains(part));
-        record.conditions.extend(new);
+        // Only one time is stored per test, and judging apart changes it. So forget a part's runs
+        // that were judged apart if this one was not, and vice versa.
+        for new in conditions {
+            record
+                .conditions
+                .retain(|old| old.part != new.part || old.grading.apart == new.grading.apart);
+        }
+        let mut unrecorded = conditions.to_vec();
+        unrecorded.retain(|part| !record.conditions.contains(part));
+        record.conditions.extend(unrecorded);
         record.times.extend(times.clone());
 
         // If this cannot be written, the reference is graded again next time.
@@ -170,8 +198,8 @@ impl KitArtifacts {
     }
 }
 
-/// Returns the program that contains a part's tests.
-fn test_program<'a>(kit: &'a Kit, part: &str) -> Product<'a> {
+/// Returns the judge that contains a part's tests.
+fn judge_of_part<'a>(kit: &'a Kit, part: &str) -> Product<'a> {
     match kit.student_files.project_of(part) {
         Some(project) => Product::Project(project),
         None if kit.student_files.needs_only_raft(part) => JUDGE,
@@ -179,29 +207,29 @@ fn test_program<'a>(kit: &'a Kit, part: &str) -> Product<'a> {
     }
 }
 
-/// Returns the programs that contain the tests of these parts, each once.
-pub fn test_programs<'a>(kit: &'a Kit, parts: &[String]) -> Vec<Product<'a>> {
-    let mut programs = Vec::new();
-    for program in parts.iter().map(|part| test_program(kit, part)) {
-        if !programs.contains(&program) {
-            programs.push(program);
+/// Returns the judges that contain the tests of these parts, each once.
+pub fn judges_of_parts<'a>(kit: &'a Kit, parts: &[String]) -> Vec<Product<'a>> {
+    let mut judges = Vec::new();
+    for judge in parts.iter().map(|part| judge_of_part(kit, part)) {
+        if !judges.contains(&judge) {
+            judges.push(judge);
         }
     }
-    programs
+    judges
 }
 
-/// Returns where a program is kept. Its list of tests is next to it, and is written last.
-pub(crate) fn program_path(folder: &Path, program: Product<'_>) -> PathBuf {
-    match program {
+/// Returns the path of a judge. Its list of tests is next to it, and is written last.
+pub(crate) fn judge_file(folder: &Path, judge: Product<'_>) -> PathBuf {
+    match judge {
         Product::Project(package) => folder.join(format!("project-{package}")),
-        _ if program == JUDGE => folder.join(JUDGE_FILE),
+        _ if judge == JUDGE => folder.join(JUDGE_FILE),
         _ => folder.join(SERVICE_JUDGE_FILE),
     }
 }
 
-/// Returns the tests of a program, if it has been built.
-fn built_tests(folder: &Path, program: Product<'_>) -> Option<Vec<Listed>> {
-    let path = program_path(folder, program);
+/// Returns the tests of a judge, if it has been built.
+fn built_tests(folder: &Path, judge: Product<'_>) -> Option<Vec<Listed>> {
+    let path = judge_file(folder, judge);
     if !path.is_file() {
         return None;
     }
@@ -209,19 +237,19 @@ fn built_tests(folder: &Path, program: Product<'_>) -> Option<Vec<Listed>> {
     serde_json::from_slice(&bytes).ok()
 }
 
-/// Builds a test program from the starter, keeps it in `folder`, and returns its tests.
+/// Builds a judge from the starter, stores it in `folder`, and returns its tests.
 fn build(
     kit: &Kit,
     workshop: &Workshop,
     folder: &Path,
-    program: Product<'_>,
+    judge: Product<'_>,
 ) -> Result<Vec<Listed>, CliError> {
-    let build = workshop.build(kit, &Files::new(), program)?;
+    let build = workshop.build(kit, &Files::new(), judge)?;
     if let Some(reason) = build.abort_reason {
         return Err(CliError::failed(format!("cannot build the kit: {reason}")));
     }
 
-    let path = program_path(folder, program);
+    let path = judge_file(folder, judge);
     let context = || format!("cannot write {}", folder.display());
     std::fs::create_dir_all(folder).with_context(context)?;
     let mut tests = Vec::new();

@@ -272,7 +272,8 @@ impl Session<'_> {
         let limits = CourseLimits { total_time: None, ..workshop.limits };
         let mut conditions: Vec<PartConditions> = Vec::new();
         for test in &self.tests {
-            conditions.push((test.part.clone(), self.conditions[&test.part].clone(), limits));
+            let grading = self.conditions[&test.part].clone();
+            conditions.push(PartConditions { part: test.part.clone(), grading, limits });
         }
         conditions.dedup();
 

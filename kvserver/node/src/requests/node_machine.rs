@@ -16,7 +16,7 @@ use kv_store::Revision;
 use kvclient::protocol::{KvCall, KvOutcome, Op};
 use labrpc::Recorder;
 use labrpc::schema::{Event, KitEvent};
-use raft::core::{Server, Snap};
+use raft::core::{Server, Snap, Term};
 use std::rc::Rc;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
@@ -66,25 +66,19 @@ impl Machine for NodeMachine {
         self.execute_entry(entry, Entry::decode(command), NO_RESULTS);
     }
 
+    /// The replica calls this for duplicates, and for all entries without a request ID. The latter
+    /// include the lab service's requests, which must still be executed.
     fn skip(&mut self, entry: LogEntry<'_>) {
         self.select_service(entry.bytes);
-
-        // The replica skips the lab service's entries, because they have no request ID. Execute
-        // them here: on the lab service before the migration, and on the store after it.
         if let Epoch::Lab(machine) = &mut self.epoch {
+            // Before the migration, the lab service executes its requests.
             kvserver::replay(machine, entry.bytes);
+            self.trace_hash_only(entry);
         } else if let Some(request) = lab_request(entry.bytes) {
+            // After the migration, the store executes them.
             self.execute_entry(entry, request, NO_RESULTS);
-            return;
-        }
-
-        if self.recorder.is_enabled() {
-            let LogEntry { index, bytes, .. } = entry;
-            self.recorder.record(
-                Event::StoreExecuted { index, operation: xxh3_64(bytes) },
-                None,
-                None,
-            );
+        } else {
+            self.trace_hash_only(entry);
         }
     }
 
@@ -115,12 +109,12 @@ impl Machine for NodeMachine {
 impl NodeMachine {
     /// Determines the service to which an entry belongs. At the migration entry, the store replaces
     /// the lab service and converts its data.
-    fn select_service(&mut self, entry: &[u8]) {
+    fn select_service(&mut self, entry_bytes: &[u8]) {
         match &mut self.epoch {
-            Epoch::New if is_replica_entry(entry) => self.epoch = Epoch::Store,
+            Epoch::New if is_replica_entry(entry_bytes) => self.epoch = Epoch::Store,
             Epoch::New => self.epoch = Epoch::Lab(kvserver::Machine::default()),
-            Epoch::Lab(machine) if is_replica_entry(entry) => {
-                self.inner.replace_with(migrate(std::mem::take(machine), entry));
+            Epoch::Lab(machine) if is_replica_entry(entry_bytes) => {
+                self.inner.replace_with(migrate(std::mem::take(machine), entry_bytes));
                 self.epoch = Epoch::Store;
             }
             _ => {}
@@ -139,6 +133,15 @@ impl NodeMachine {
         match &self.epoch {
             Epoch::Lab(machine) => machine,
             _ => &self.inner,
+        }
+    }
+
+    /// Records the index and hash of an entry that the store has not executed.
+    fn trace_hash_only(&self, entry: LogEntry<'_>) {
+        if self.recorder.is_enabled() {
+            let event =
+                Event::StoreExecuted { index: entry.index, operation: xxh3_64(entry.bytes) };
+            self.recorder.record(event, None, None);
         }
     }
 
@@ -166,18 +169,18 @@ impl NodeMachine {
     /// Executes an entry on the store, and records it in the metrics and the trace.
     fn execute_entry(
         &mut self,
-        log_entry: LogEntry<'_>,
-        entry: Entry,
+        entry: LogEntry<'_>,
+        decoded: Entry,
         max_result_bytes: usize,
     ) -> EntryResult {
         let started_at = Instant::now();
 
         // Note what the metrics and the trace need, because executing the entry consumes it.
-        let kind = match entry.request() {
+        let kind = match decoded.request() {
             Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
             Entry::Command(_) | Entry::Expiry { .. } | Entry::As(..) => Kind::Store,
         };
-        let session_call = match entry.request() {
+        let session_call = match decoded.request() {
             Entry::Numbered(op, call) if self.recorder.is_enabled() => {
                 Some((*op, Box::new(call.clone())))
             }
@@ -185,26 +188,35 @@ impl NodeMachine {
         };
 
         // Wake the task that frees compacted revisions.
-        if let Entry::Command(kv_store::Command::Compact(_)) = entry.request() {
+        if let Entry::Command(kv_store::Command::Compact(_)) = decoded.request() {
             self.meter.compaction.notify_one();
         }
 
-        // Execute the entry, and count the leases that it has granted or ended.
-        let is_own_expiry = matches!(entry, Entry::Expiry { .. }) && self.meter.is_leader.get();
-        let leases_before = self.inner.store.lease_count();
         let revision_before = self.inner.store.revision();
-        let answer = self.inner.execute_within(log_entry.term, entry, max_result_bytes);
-        self.publish_gauges();
-        self.meter.metrics.etcd.record_leases(
-            leases_before,
-            self.inner.store.lease_count(),
-            is_own_expiry,
-        );
+        let answer = self.execute_counting_leases(entry.term, decoded, max_result_bytes);
 
         if self.recorder.is_enabled() {
-            self.trace_execution(log_entry, session_call, &answer, revision_before);
+            self.trace_execution(entry, session_call, &answer, revision_before);
         }
-        self.meter.record_execution(log_entry.index, kind, started_at);
+        self.meter.record_execution(entry.index, kind, started_at);
+        answer
+    }
+
+    /// Executes an entry on the store, and counts the leases that it has granted or ended.
+    fn execute_counting_leases(
+        &mut self,
+        term: Term,
+        decoded: Entry,
+        max_result_bytes: usize,
+    ) -> EntryResult {
+        let is_own_expiry = matches!(decoded, Entry::Expiry { .. }) && self.meter.is_leader.get();
+        let leases_before = self.inner.store.lease_count();
+
+        let answer = self.inner.execute_within(term, decoded, max_result_bytes);
+
+        self.publish_gauges();
+        let leases_after = self.inner.store.lease_count();
+        self.meter.metrics.etcd.record_leases(leases_before, leases_after, is_own_expiry);
         answer
     }
 
@@ -218,9 +230,9 @@ impl NodeMachine {
         before: Revision,
     ) {
         let index = entry.index;
-        let operation = xxh3_64(entry.bytes);
+        let entry_hash = xxh3_64(entry.bytes);
         if self.traces_requests && session_call.is_none() {
-            self.trace_write(entry, operation, before);
+            self.trace_write(entry, entry_hash, before);
         }
 
         // The judge does not model permissions. It can skip a denied request, which has no effect.
@@ -228,9 +240,9 @@ impl NodeMachine {
             && matches!(answer, EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {}));
         let event = match (session_call, answer) {
             (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => {
-                Event::Executed { index, operation, op, call, outcome: outcome.clone() }
+                Event::Executed { index, operation: entry_hash, op, call, outcome: outcome.clone() }
             }
-            _ => Event::StoreExecuted { index, operation },
+            _ => Event::StoreExecuted { index, operation: entry_hash },
         };
         self.recorder.record(event, None, None);
     }

@@ -1,8 +1,8 @@
 //! The pods of a cluster: its servers, and tasks that run to completion.
 
 use super::{
-    CERTIFICATES_DIR, ETCD_PORT, HEALTH_PORT, HTTP_PORT, Objects, PORT, USER_ID, from_json,
-    join_template, program, role_key, template_key, token_key, uses_tokens,
+    CERTIFICATES_DIR, ETCD_PORT, HEALTH_PORT, HTTP_PORT, Objects, PORT, TemplateSettings, USER_ID,
+    from_json, join_template, program, role_key, template_key, token_key, uses_tokens,
 };
 use crate::plan::{StartMode, Template};
 use k8s_openapi::api::core::v1::Pod;
@@ -42,7 +42,6 @@ impl Objects<'_> {
         members: &[Server],
         template: &Template,
     ) -> Pod {
-        let template_json = join_template(template);
         let is_enrolled = self.enrolled_servers.contains(&server);
         let mounts_authority = uses_tokens(template) && !is_enrolled;
 
@@ -56,7 +55,7 @@ impl Objects<'_> {
             ("KV_SERVERS", self.address(server)),
         ];
         settings.extend(self.security_settings(server, mounts_authority));
-        if template_json["etcd"] == true {
+        if TemplateSettings::of(template).etcd {
             settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
         }
         settings.extend(self.membership_settings(server, start, members));
@@ -69,7 +68,8 @@ impl Objects<'_> {
             json!(["run"]),
             settings,
         );
-        pod["metadata"]["annotations"] = json!({ template_key(): template_json.to_string() });
+        pod["metadata"]["annotations"] =
+            json!({ template_key(): join_template(template).to_string() });
         pod["metadata"]["labels"][role_key()] = "server".into();
 
         let spec = &mut pod["spec"];
@@ -297,7 +297,7 @@ impl Objects<'_> {
                     "command": [program],
                     "args": arguments,
                     "env": env.collect::<Vec<_>>(),
-                    "resources": join_template(template)["resources"],
+                    "resources": TemplateSettings::of(template).resources,
                     "terminationMessagePolicy": "FallbackToLogsOnError",
                     "securityContext": {
                         "readOnlyRootFilesystem": true,
