@@ -1,7 +1,7 @@
 //! Recognizes class list columns from the headers that people and platforms commonly use.
 
 use super::cells::clean;
-use super::extensions::is_about_deadlines;
+use super::deadline_titles::is_about_deadlines;
 use crate::naming::fuzzy_key;
 use anyhow::bail;
 use csv::StringRecord;

@@ -4,11 +4,11 @@
 //! Invariant: a column that looks like one of these is either read or named as unused.
 
 use super::cells::{clean, parse_days};
+use super::deadline_titles::{Interpretation, Meaning, interpret, looks_relevant};
 use super::late::add_days;
 use super::{Person, Rubric, standing};
 use crate::dates::{self, ParsedDate};
 use crate::grades::record::lab;
-use crate::naming::fuzzy_key;
 use anyhow::{Context, bail};
 use csv::StringRecord;
 use jiff::Timestamp;
@@ -37,35 +37,6 @@ pub enum Length {
     UntilDay(Date),
 }
 
-/// What a column holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Meaning {
-    /// An extension in days.
-    Days,
-    /// An extension in hours.
-    Hours,
-    /// An extended deadline.
-    Date,
-    /// The student's own number of late days.
-    Budget,
-    /// Late days in addition to the course's.
-    ExtraBudget,
-}
-
-/// What a word in a title means.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Word {
-    Extension,
-    Extra,
-    Deadline,
-    Day,
-    Hour,
-    Late,
-    Budget,
-    /// A word that may occur in a title, but says nothing by itself.
-    Filler,
-}
-
 /// A column that is read.
 struct Column {
     index: usize,
@@ -83,181 +54,6 @@ pub(super) struct DeadlineColumns {
     course_budget: u64,
     /// What each column is read as, or that it is not read.
     pub(super) notes: Vec<String>,
-}
-
-/// The beginnings of words that show that a column concerns deadlines.
-const KEYWORD_PREFIXES: [&str; 14] = [
-    "bonus",
-    "until",
-    "exten",
-    "extra",
-    "deadline",
-    "due",
-    "late",
-    "grace",
-    "slip",
-    "postpon",
-    "accommodat",
-    "frist",
-    "verlanger",
-    "excuse",
-];
-/// The words that a title may consist of, by their meaning.
-const VOCABULARY: [(Word, &[&str]); 8] = [
-    (
-        Word::Extension,
-        &["extensions", "extension", "extended", "extend", "fristverlangerung", "verlangerung"],
-    ),
-    (Word::Extra, &["extra", "additional", "bonus"]),
-    (Word::Deadline, &["deadline", "due", "frist"]),
-    (Word::Day, &["days", "day", "tage"]),
-    (Word::Hour, &["hours", "hour", "hrs", "stunden"]),
-    (Word::Late, &["late", "grace"]),
-    (Word::Budget, &["budget", "slip", "free", "allowed", "allowance"]),
-    (
-        Word::Filler,
-        &[
-            "individual",
-            "until",
-            "total",
-            "date",
-            "personal",
-            "granted",
-            "number",
-            "time",
-            "own",
-            "new",
-            "for",
-            "the",
-            "of",
-            "in",
-            "to",
-        ],
-    ),
-];
-
-/// A title that consists only of known words and the name of a lab.
-struct Title {
-    /// The lab or part that it names; empty if none.
-    scope: String,
-    words: Vec<Word>,
-}
-
-impl Title {
-    /// Parses a title without spaces and punctuation; `None` if it has an unknown word.
-    fn parse(key: &str) -> Option<Title> {
-        const MAX_TITLE_BYTES: usize = 80;
-        if key.len() > MAX_TITLE_BYTES {
-            return None;
-        }
-        let Some((before, rest)) = key.split_once("lab") else {
-            return Some(Title { scope: String::new(), words: split_words(key)? });
-        };
-
-        // A letter after the lab's number names a part, unless it begins the next word.
-        let mut after = rest.trim_start_matches(|ch: char| ch.is_ascii_digit());
-        if split_words(after).is_none() && after.starts_with(|ch: char| ch.is_ascii_lowercase()) {
-            after = &after[1..];
-        }
-        let scope = format!("lab{}", &rest[..rest.len() - after.len()]);
-        Some(Title { scope, words: [split_words(before)?, split_words(after)?].concat() })
-    }
-
-    fn has(&self, word: Word) -> bool {
-        self.words.contains(&word)
-    }
-}
-
-/// Splits a text without spaces into words of the [`VOCABULARY`]; `None` if that is impossible.
-fn split_words(text: &str) -> Option<Vec<Word>> {
-    if text.is_empty() {
-        return Some(Vec::new());
-    }
-    for (word, spellings) in VOCABULARY {
-        for spelling in spellings {
-            if let Some(rest) = text.strip_prefix(spelling)
-                && let Some(mut words) = split_words(rest)
-            {
-                words.insert(0, word);
-                return Some(words);
-            }
-        }
-    }
-    None
-}
-
-/// What a column's title says about its cells.
-struct Interpretation {
-    /// The lab or part; empty for all of them.
-    scope: String,
-    meaning: Meaning,
-}
-
-/// Returns the lab that a title names, and what the column holds. `has_budget` is whether the
-/// course gives students late days.
-fn interpret(title: &str, has_budget: bool) -> Option<Interpretation> {
-    let key = fuzzy_key(title);
-    let title = Title::parse(&key)?;
-    if title.scope == "lab" {
-        // The lab's number is missing.
-        return None;
-    }
-
-    // Only `late days` without a lab is a budget. `days late` and `lab2 late days` may just as well
-    // say how late a student was.
-    let is_for_term = title.scope.is_empty();
-    let is_late_days =
-        is_for_term && title.words.windows(2).any(|pair| pair == [Word::Late, Word::Day]);
-    let is_extension = title.has(Word::Extension);
-    let is_budget = is_for_term
-        && !is_extension
-        && title.has(Word::Day)
-        && (title.has(Word::Budget) || (is_late_days && has_budget));
-
-    // Without a unit or the word `extension`, `extra` may be extra credit, and `date` anything.
-    let is_more_time = is_extension || title.has(Word::Extra);
-    let is_date = title.has(Word::Deadline)
-        || (is_extension && (key.contains("date") || key.contains("until")));
-
-    let meaning = if is_budget && title.has(Word::Extra) {
-        Meaning::ExtraBudget
-    } else if is_budget {
-        Meaning::Budget
-    } else if is_more_time && title.has(Word::Hour) {
-        Meaning::Hours
-    } else if is_more_time && title.has(Word::Day) {
-        Meaning::Days
-    } else if is_date && !title.has(Word::Late) {
-        Meaning::Date
-    } else if is_extension || is_late_days {
-        // In a course without a budget, a student's `late days` are an extension.
-        Meaning::Days
-    } else {
-        return None;
-    };
-    Some(Interpretation { scope: title.scope, meaning })
-}
-
-/// Returns whether this module or [`standing`] reads a column with this title.
-pub(super) fn is_about_deadlines(title: &str) -> bool {
-    interpret(title, false).is_some() || standing::is_read(title)
-}
-
-/// Returns whether a title that is not read may still be meant as an extension.
-fn looks_relevant(title: &str) -> bool {
-    // `Lab 2 date` may be one, but neither `Lab 2 total` nor `date of birth`.
-    let key = fuzzy_key(title);
-    if let Some(Title { words, .. }) = Title::parse(&key)
-        && (words.iter().any(|word| *word != Word::Filler) || key.contains("date"))
-    {
-        return true;
-    }
-
-    let title = deunicode::deunicode(title).to_lowercase();
-    let mut words = title.split(|ch: char| !ch.is_ascii_alphabetic());
-    words.any(|word| {
-        KEYWORD_PREFIXES.iter().any(|hint| word.starts_with(hint)) && !word.starts_with("latest")
-    })
 }
 
 impl DeadlineColumns {
@@ -295,6 +91,9 @@ impl DeadlineColumns {
             notes.push(column.describe(rubric));
             columns.push(column);
         }
+
+        // Extra late days add to a student's own budget, so they are read after it.
+        columns.sort_by_key(|column| column.meaning == Meaning::ExtraBudget);
 
         // Infer from all cells whether dates have the day or the month first.
         let cells =
@@ -358,12 +157,12 @@ impl DeadlineColumns {
     fn length(&self, meaning: Meaning, cell: &str) -> anyhow::Result<Length> {
         const MAX_HOURS: f64 = 366.0 * 24.0;
         let lower = deunicode::deunicode(cell).to_lowercase();
-        let is_number = !lower.ends_with(char::is_alphabetic);
+        let has_unit = lower.ends_with(char::is_alphabetic);
 
         // Try hours, if the cell or the column says so.
         let mut hours_text =
             ["hours", "hour", "hrs", "h"].iter().find_map(|unit| lower.strip_suffix(unit));
-        if meaning == Meaning::Hours && is_number {
+        if meaning == Meaning::Hours && !has_unit {
             hours_text = Some(&lower);
         }
         if let Some(text) = hours_text
@@ -373,20 +172,28 @@ impl DeadlineColumns {
             return Ok(Length::Hours(hours));
         }
 
-        // Try days, and then a date. If both fail, report the error that fits the column.
-        match (parse_days(cell), dates::parse_cell(cell, &self.zone, self.order)) {
-            (Ok(days), _) if meaning == Meaning::Days || !is_number => Ok(Length::Days(days)),
-            (_, Ok(ParsedDate::Day(date))) => Ok(Length::UntilDay(date)),
-            (_, Ok(ParsedDate::Local(time) | ParsedDate::Exact(time))) => Ok(Length::Until(time)),
-            (_, Err(_)) if meaning == Meaning::Hours => {
+        // Try days in the same way, and then a date.
+        let days = parse_days(cell);
+        if let Ok(days) = days
+            && (meaning == Meaning::Days || has_unit)
+        {
+            return Ok(Length::Days(days));
+        }
+        let date_error = match dates::parse_cell(cell, &self.zone, self.order) {
+            Ok(ParsedDate::Day(date)) => return Ok(Length::UntilDay(date)),
+            Ok(ParsedDate::Local(time) | ParsedDate::Exact(time)) => {
+                return Ok(Length::Until(time));
+            }
+            Err(error) => error,
+        };
+
+        // Report the error that fits the column.
+        match meaning {
+            Meaning::Hours => {
                 bail!("invalid number of hours `{cell}`; expected a number such as 36")
             }
-            (Err(error), Err(_)) if meaning == Meaning::Days && !cell.contains(['/', ':']) => {
-                Err(error)
-            }
-            (_, Err(cause)) => {
-                bail!("invalid date `{cell}`: {cause}. Write it as 2026-10-06 23:59")
-            }
+            Meaning::Days if !cell.contains(['/', ':']) => days.map(Length::Days),
+            _ => bail!("invalid date `{cell}`: {date_error}. Write it as 2026-10-06 23:59"),
         }
     }
 }

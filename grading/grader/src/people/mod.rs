@@ -12,6 +12,7 @@ mod adjustments;
 mod cells;
 mod class_list;
 mod columns;
+mod deadline_titles;
 mod extensions;
 mod file_names;
 mod index;

@@ -100,6 +100,19 @@ fn personal_late_days_are_spent_in_course_deadline_order() {
 }
 
 #[test]
+fn extra_late_days_add_to_a_personal_budget_in_any_column_order() {
+    let rubric = rubric(&format!("late-days = 1\n{COURSE}"));
+    for class_csv in [
+        "id,late days,extra late days\nana,5,2\n",
+        "id,extra late days,late days\nana,2,5\n",
+        "Bonus slip days,id,Slip days\n7,ana,0\n",
+    ] {
+        let graded = grade(&rubric, class_csv, &[commit("2026-10-08 12:00", [5; 3])]);
+        assert_eq!(graded.points(), [10.0; 3], "{class_csv}");
+    }
+}
+
+#[test]
 fn a_small_fix_does_not_use_up_the_late_days_of_the_next_lab() {
     let rubric = rubric(&format!("late-days = 3\n{COURSE}"));
     let term = [
