@@ -301,6 +301,28 @@ fn the_column_of_an_ungraded_part_does_not_get_the_points_of_its_lab() {
 }
 
 #[test]
+fn the_article_in_a_title_is_not_taken_for_part_a() {
+    for title in ["Lab 2 - A replicated log (71)", "lab2. a consensus library (71)"] {
+        let file = format!("Student,ID,Section,Lab 2B (70),{title}\nB,bob,,,\n");
+        let (text, notes) = fill_text(&file, Platform::Canvas, &class(), false);
+        assert!(text.ends_with("B,bob,,5,\n"), "{text}");
+        assert!(notes.contains(&format!("`{title}` may mean lab2 or lab2a")), "{notes}");
+    }
+
+    for title in ["Lab 2 A (71)", "Lab 2-a Elections (71)", "Lab 2 A: Elections (71)"] {
+        let file = format!("Student,ID,Section,{title}\nB,bob,,\n");
+        let (text, _) = fill_text(&file, Platform::Canvas, &class(), false);
+        assert!(text.ends_with("B,bob,,2.5\n"), "{text}");
+    }
+
+    // Lab 1 has no parts.
+    let rows = vec![row("bob", "", "", &[("lab1", "lab1_01", 4.0, Status::Passed)])];
+    let file = "Student,ID,Section,Lab 1 - A key/value server (70)\nB,bob,,\n";
+    let (text, _) = fill_text(file, Platform::Canvas, &Gradebook { rows, ..class() }, false);
+    assert!(text.ends_with("B,bob,,4\n"), "{text}");
+}
+
+#[test]
 fn every_replaced_value_is_listed() {
     let (_, notes) = fill_text(MOODLE, Platform::Moodle, &class(), false);
     assert!(notes.contains("was replaced: Bob Two (3,50 → 7,5).\n"), "{notes}");

@@ -4,8 +4,10 @@
 //! instructor. A title can be exactly a part's name (`Lab 2`), or merely mention it (`Lab 2:
 //! Raft`). A column that already contains grades is overwritten only if its name is exact.
 
+use crate::grades::record::lab;
 use anyhow::bail;
 use labs::suggest;
+use std::collections::BTreeMap;
 
 /// The pseudo-part name that refers to the overall total.
 pub(super) const TOTAL: &str = "total";
@@ -107,11 +109,19 @@ fn match_titles(
 ) -> anyhow::Result<Vec<ColumnAssignment>> {
     let mut assignments = Vec::new();
     let mut refusals = Vec::new();
-    for part in graded_parts {
-        // `Lab 2b` matches lab2b, but not lab2.
-        let mut matches = Vec::from_iter(columns.iter().filter(|column| {
-            graded_parts.iter().find(|name| mentions(&column.title, name)) == Some(part)
-        }));
+    let mut columns_by_part: BTreeMap<&str, Vec<&Column>> = BTreeMap::new();
+    for column in columns {
+        match find_mention(&column.title, graded_parts) {
+            Some(Mention::Clear(part)) => columns_by_part.entry(part).or_default().push(column),
+            Some(Mention::LabOrPartA(lab)) => refusals.push(format!(
+                "`{}` may mean {lab} or {lab}a. To fill it, select it with --column",
+                column.title
+            )),
+            None => {}
+        }
+    }
+
+    for (part, mut matches) in columns_by_part {
         if matches.iter().any(|column| column.is_named(part)) {
             matches.retain(|column| column.is_named(part));
         }
@@ -122,7 +132,7 @@ fn match_titles(
                 refusals.push(column.refusal(part));
             }
             [column] => {
-                assignments.push(ColumnAssignment { column: column.index, part: part.clone() })
+                assignments.push(ColumnAssignment { column: column.index, part: part.to_owned() })
             }
             [first, second, ..] => bail!(
                 "both `{0}` and `{1}` match {part}. Select one with --column '{part}={1}'",
@@ -180,37 +190,55 @@ fn list(columns: &[Column]) -> String {
     Vec::from_iter(columns.iter().map(|column| format!("`{}`", column.title))).join(", ")
 }
 
-/// Returns whether a title contains this name, ignoring case and spacing: `Lab 2: Raft (Real)`
-/// matches `lab2`.
-fn mentions(title: &str, name: &str) -> bool {
+/// The lab or part that a title mentions.
+enum Mention<'a> {
+    Clear(&'a str),
+    /// In `Lab 3 - A replicated service`, the letter may be an article or a part of this lab.
+    LabOrPartA(&'a str),
+}
+
+/// Finds the first of these labs and parts in a title. `Lab 2 basics` mentions `lab2`, but
+/// `Lab 2b` and `Lab 2-b` mention one of its parts.
+fn find_mention<'a>(title: &str, graded_parts: &'a [String]) -> Option<Mention<'a>> {
     let title = title.to_lowercase();
-    let mut word_starts =
-        title.char_indices().filter(|(start, _)| !title[..*start].ends_with(char::is_alphanumeric));
-    word_starts.any(|(start, _)| starts_with_name(&title[start..], name))
+    for name in graded_parts {
+        let Some(rest) = text_after(&title, name) else { continue };
+        let has_parts = graded_parts.iter().any(|part| part != name && lab(part) == name);
+        let words = rest.trim_start_matches(is_blank);
+        let next_word = words.split(|ch: char| !ch.is_alphanumeric()).next();
+        if !has_parts || !matches!(next_word, Some("a" | "b" | "c" | "d")) {
+            return Some(Mention::Clear(name));
+        }
+
+        if let Some((before, after)) = rest.split_once(" a ")
+            && before.chars().all(is_blank)
+            && after.starts_with(char::is_alphanumeric)
+        {
+            return Some(Mention::LabOrPartA(name));
+        }
+    }
+    None
 }
 
-/// Returns whether `text` starts with the complete `name`, ignoring blanks between its characters.
-fn starts_with_name(text: &str, name: &str) -> bool {
-    let mut rest = text;
+/// Returns what follows a name in a title, if the name occurs there as whole words.
+fn text_after<'a>(title: &'a str, name: &str) -> Option<&'a str> {
+    for (start, _) in title.char_indices() {
+        if !title[..start].ends_with(char::is_alphanumeric)
+            && let Some(rest) = strip_name(&title[start..], name)
+            && !rest.starts_with(char::is_alphanumeric)
+        {
+            return Some(rest);
+        }
+    }
+    None
+}
+
+/// Removes a name from the start of `text`, ignoring blanks between its characters.
+fn strip_name<'a>(mut text: &'a str, name: &str) -> Option<&'a str> {
     for expected in name.chars() {
-        let Some(after) = rest.trim_start_matches(is_blank).strip_prefix(expected) else {
-            return false;
-        };
-        rest = after;
+        text = text.trim_start_matches(is_blank).strip_prefix(expected)?;
     }
-    ends_name(rest, name)
-}
-
-/// Returns whether `name` is complete when `rest` follows it in a title. `Lab 2 basics` names
-/// `lab2`, but `Lab 2b` and `Lab 2-b` name one of its parts.
-fn ends_name(rest: &str, name: &str) -> bool {
-    if rest.starts_with(char::is_alphanumeric) {
-        return false;
-    }
-    let is_lab = name.ends_with(|ch: char| ch.is_ascii_digit());
-    let rest = rest.trim_start_matches(is_blank);
-    let next_word = rest.split(|ch: char| !ch.is_alphanumeric()).next();
-    !(is_lab && matches!(next_word, Some("a" | "b" | "c" | "d")))
+    Some(text)
 }
 
 fn is_blank(ch: char) -> bool {
