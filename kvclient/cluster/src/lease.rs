@@ -3,7 +3,7 @@
 use crate::store_client::{Failure, StoreClient};
 use kv_store::LeaseId;
 use portable_tokio::sync::Notify;
-use portable_tokio::time::{Instant, sleep, timeout_at};
+use portable_tokio::time::{Instant, sleep_until, timeout_at};
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -38,9 +38,11 @@ impl HeldLease {
 
     /// Renews the lease periodically until it is lost, then returns the reason.
     async fn keep_alive(&self, client: &StoreClient, subject: &str) -> Failure {
+        let mut sent_at = self.renewed_at.get();
         loop {
-            sleep(self.ttl / RENEWALS_PER_TTL).await;
-            let sent_at = Instant::now();
+            // Count from the last request, as the deadline does: its reply may have been slow.
+            sleep_until(sent_at + self.ttl / RENEWALS_PER_TTL).await;
+            sent_at = Instant::now();
             let deadline = self.deadline();
             match timeout_at(deadline, client.renew(self.id)).await {
                 Ok(Ok(_)) => {

@@ -26,6 +26,7 @@ mod certificates;
 mod copies;
 mod etcd;
 mod full;
+mod leases;
 mod limits;
 mod lost;
 mod members;
@@ -52,6 +53,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         certificates::CASES,
         copies::CASES,
         full::CASES,
+        leases::CASES,
         limits::CASES,
         lost::CASES,
         members::CASES,
