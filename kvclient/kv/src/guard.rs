@@ -319,10 +319,15 @@ impl Children {
                 Ok(WaitStatus::Signaled(pid, signal, _)) => (pid, SIGNAL_EXIT_CODE + signal as i32),
                 Ok(WaitStatus::StillAlive) => return true,
                 Ok(_) | Err(Errno::EINTR) => continue,
+                // nix has reaped a process that a real-time signal killed, and does not say which.
+                Err(Errno::EINVAL) => match self.main_pid {
+                    Some(pid) if kill(pid, None) == Err(Errno::ESRCH) => (pid, UNKNOWN_EXIT_CODE),
+                    _ => continue,
+                },
                 Err(_) => return false,
             };
             if self.main_pid == Some(pid) {
-                self.exit_code = Some(code);
+                self.exit_code.get_or_insert(code);
             }
         }
     }

@@ -66,6 +66,11 @@ pub(crate) fn no_process_of_a_command_outlives_its_lock(cluster: &mut Cluster) {
     assert_eq!(cluster.kv(&["lock", "left", "--", "sh", "-c", &command], "").0, 5);
     assert!(!is_growing(&file), "the lock was released too early");
     assert_eq!(cluster.kv(&["lock", "left", "--", "sh", "-c", "kill -9 $$"], "").0, 128 + 9);
+
+    // A real-time signal ends an orphan, which does not affect the command, and then the command.
+    let command = "(sh -c 'sleep 0.1; kill -40 $$' &); sleep 1; exit 6";
+    assert_eq!(cluster.kv(&["lock", "left", "--", "sh", "-c", command], "").0, 6);
+    assert_eq!(cluster.kv(&["lock", "left", "--", "sh", "-c", "sleep 600 & kill -41 $$"], "").0, 1);
 }
 
 /// The next holder can start as soon as the lease could have expired, so every process must have
