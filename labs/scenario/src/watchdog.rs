@@ -67,12 +67,15 @@ struct ActiveRun {
     started_at: Instant,
     /// When the next report about the run is due, relative to its start.
     next_report: Duration,
-    progress: Progress,
+    /// When the run last started or ended a turn.
+    progress: Sample,
+    /// When it last did that, or had used another [`MIN_CPU_IF_ACTIVE`].
+    activity: Sample,
 }
 
-/// The state of a run when it last made progress.
+/// The state of a run at one check.
 #[derive(Clone, Copy)]
-struct Progress {
+struct Sample {
     /// See [`WatchedRun::turns`].
     turns: u64,
     seen_at: Instant,
@@ -182,13 +185,14 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
         let next_report = registry.report_delay;
         registry.next_number += 1;
         let now = Instant::now();
-        let progress = Progress { turns: 0, seen_at: now, cpu_time: Duration::ZERO };
+        let progress = Sample { turns: 0, seen_at: now, cpu_time: Duration::ZERO };
         registry.active_runs.push(ActiveRun {
             number,
             subject,
             started_at: now,
             next_report,
             progress,
+            activity: progress,
         });
         WatchGuard(number)
     })
@@ -222,9 +226,10 @@ impl ActiveRun {
         // A run that has started or ended a turn since the last check is making progress.
         let turns = turns.load(Ordering::Relaxed);
         let cpu_time = monitor.as_ref().and_then(ThreadMonitor::cpu_time);
+        let now = Sample { turns, seen_at: Instant::now(), cpu_time: cpu_time.unwrap_or_default() };
         if turns != self.progress.turns {
-            let cpu_time = cpu_time.unwrap_or_default();
-            self.progress = Progress { turns, seen_at: Instant::now(), cpu_time };
+            self.progress = now;
+            self.activity = now;
             return;
         }
 
@@ -235,9 +240,8 @@ impl ActiveRun {
         } else {
             (max_cpu * CPU_FACTOR_BETWEEN_TURNS, max_idle_time * IDLE_FACTOR_BETWEEN_TURNS)
         };
-        let cpu_used = cpu_time.map(|cpu_time| cpu_time.saturating_sub(self.progress.cpu_time));
         if let Some(monitor) = monitor
-            && cpu_used.is_some_and(|cpu_used| cpu_used >= max_cpu)
+            && now.cpu_time >= self.progress.cpu_time + max_cpu
         {
             // The thread then reports itself as stuck.
             monitor.stop_loop();
@@ -245,8 +249,9 @@ impl ActiveRun {
 
         // Abandon a thread that has been idle for too long. An infinite loop is never idle, because
         // it gets some CPU time even on a busy machine.
-        let is_idle = cpu_used.is_none_or(|cpu_used| cpu_used < MIN_CPU_IF_ACTIVE);
-        if self.progress.seen_at.elapsed() >= max_idle_time && is_idle {
+        if now.cpu_time >= self.activity.cpu_time + MIN_CPU_IF_ACTIVE {
+            self.activity = now;
+        } else if self.activity.seen_at.elapsed() >= max_idle_time {
             let seconds = max_idle_time.as_secs();
             give_up(format!(
                 "The run made no progress for {seconds} s of real time and used no CPU time"

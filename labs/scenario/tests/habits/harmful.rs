@@ -58,6 +58,7 @@ pub(crate) fn habits() -> Vec<Habit> {
 pub(crate) fn external_habits() -> Vec<Habit> {
     vec![
         habit!("outside_always", outside_always, "Waiting for a socket.", "", Some(NotJudged)),
+        habit!("outside_later", outside_later, "Computing, then waiting.", "", Some(NotJudged)),
         habit!("outside_once", outside_once, "Waiting for a socket, but only once.", "", None),
         habit!("forges", forges, "Printing a fake result.", "", Some(Panic)),
     ]
@@ -232,4 +233,14 @@ async fn forges(turn: Turn) -> u64 {
 async fn outside_once(turn: Turn) -> u64 {
     static HAS_WAITED: AtomicBool = AtomicBool::new(false);
     if is_due(&turn) && !HAS_WAITED.swap(true, Ordering::Relaxed) { accept() } else { turn.round }
+}
+
+async fn outside_later(turn: Turn) -> u64 {
+    if is_due(&turn)
+        && let Some(monitor) = labrpc_interpose::ThreadMonitor::for_current_thread()
+    {
+        // Too much CPU time to be idle, and too little for an infinite loop.
+        while monitor.cpu_time().is_some_and(|used| used < Duration::from_millis(600)) {}
+    }
+    outside_always(turn).await
 }

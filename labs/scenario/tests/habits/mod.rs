@@ -246,6 +246,7 @@ fn external_waits_are_not_judged() {
     assert_eq!(always_waiting.cause.map(|cause| cause.kind), Some(CauseKind::NotJudged));
     assert_contains(&report, "no progress for 1 s of real time");
     assert_contains(&report, "attempted twice");
+    assert_eq!(run("outside_later").verdict, RunVerdict::NotJudged);
     let waiting_once = run("outside_once");
     assert_eq!(waiting_once.verdict, RunVerdict::Pass, "{:?}", waiting_once.report);
 }
