@@ -220,7 +220,7 @@ impl Driver {
 
             match item {
                 InboxItem::Request { from, req, cause, caller } => {
-                    self.shared.record_contact(from, self.host.now(), 0);
+                    self.shared.record_contact(from, self.host.now());
                     // The request payload is needed only for recording the reply in a trace.
                     let request = if self.host.recorder().is_enabled() {
                         req.clone()
@@ -233,7 +233,8 @@ impl Driver {
                 InboxItem::Reply { from, req, rep, cause, late } => {
                     let matched = rep.as_ref().map(|rep| acknowledged_index(&req, rep));
                     if let Some(matched) = matched {
-                        self.shared.record_contact(from, self.host.now(), matched);
+                        self.shared.record_contact(from, self.host.now());
+                        self.shared.record_ack(from, req.term(), matched);
                     }
 
                     // Only the commit index is left to send to this follower, and the next group

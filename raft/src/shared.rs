@@ -50,6 +50,7 @@ pub struct PeerInfo {
     /// The time of the last message, on the host's clock.
     pub at: Duration,
     /// The last log index that the other server acknowledged while this server was the leader.
+    /// After that term, it covers only the entries that were committed.
     pub matched: Index,
     /// The round-trip time of the last heartbeat or vote request.
     pub round_trip: Duration,
@@ -99,19 +100,31 @@ impl Shared {
     /// Updates the state after a step.
     pub(crate) fn set_state(&self, state: State) {
         let before = self.state.replace(state);
+        if before.term != state.term {
+            // The next leader may remove uncommitted entries from the other servers' logs.
+            for peer in self.peer_info.borrow_mut().values_mut() {
+                peer.matched = peer.matched.min(before.commit_index);
+            }
+        }
+
         let watched_fields = |state: State| (state.term, state.role, state.leader_id);
         if watched_fields(before) != watched_fields(state) {
             self.state_changed.notify_waiters();
         }
     }
 
-    /// Records a message from another server. `confirmed` is the last log index that it
-    /// acknowledges, or 0.
-    pub(crate) fn record_contact(&self, from: Server, at: Duration, confirmed: Index) {
-        let mut peers = self.peer_info.borrow_mut();
-        let peer = peers.entry(from).or_default();
-        peer.at = at;
-        peer.matched = peer.matched.max(confirmed);
+    /// Records a message from another server.
+    pub(crate) fn record_contact(&self, from: Server, at: Duration) {
+        self.peer_info.borrow_mut().entry(from).or_default().at = at;
+    }
+
+    /// Records that a server has acknowledged the log up to `index`, unless that term has ended.
+    pub(crate) fn record_ack(&self, from: Server, term: Term, index: Index) {
+        if term == self.state.get().term {
+            let mut peers = self.peer_info.borrow_mut();
+            let peer = peers.entry(from).or_default();
+            peer.matched = peer.matched.max(index);
+        }
     }
 
     /// Records the round-trip time of a message.
@@ -139,5 +152,35 @@ impl Shared {
             *self.driver.borrow_mut() = Some(driver.clone());
         }
         is_inbox_empty
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::Role;
+
+    #[test]
+    fn only_committed_acknowledgements_outlast_their_term() {
+        let leader = State {
+            term: 1,
+            role: Role::Leader,
+            voted_for: Some(Server(1)),
+            leader_id: Some(Server(1)),
+            commit_index: 5,
+            last_index: 9,
+            last_term: 1,
+        };
+        let shared = Shared::new(leader, Membership::of((1..=5).map(Server)));
+        shared.record_ack(Server(2), 1, 9);
+        shared.record_ack(Server(3), 1, 3);
+        assert_eq!(shared.peer_info.borrow()[&Server(2)].matched, 9);
+
+        // Another leader has committed other entries at these indexes.
+        shared.set_state(State { term: 2, role: Role::Follower, commit_index: 9, ..leader });
+        assert_eq!(shared.peer_info.borrow()[&Server(2)].matched, 5);
+
+        shared.record_ack(Server(3), 1, 9);
+        assert_eq!(shared.peer_info.borrow()[&Server(3)].matched, 3);
     }
 }
