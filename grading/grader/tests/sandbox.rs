@@ -260,7 +260,7 @@ pub(crate) fn killing_the_watcher_kills_the_program() {
         let texts =
             [&start_marker, &late_marker].map(|path| path.to_str().expect("UTF-8").to_owned());
         let mut command =
-            attempt(&sandbox, &writable, &["leave-and-wait", &texts[0], "600", &texts[1]]);
+            attempt(&sandbox, &writable, &["orphan-and-wait", &texts[0], "600", &texts[1]]);
         let mut watcher = command.spawn().expect("the command starts");
         wait_until("the program has started", || start_marker.exists());
         watcher.kill().expect("the process is running");

@@ -160,11 +160,9 @@ impl Cluster {
     /// Returns the server that sent the most vote and pre-vote requests in one attempt, and how
     /// many it sent.
     pub(crate) fn max_requests_per_attempt(&self) -> Option<(Server, u64)> {
-        let tally = self.tally.requests.borrow();
-        tally
-            .iter()
-            .max_by_key(|(_, (_, count))| *count)
-            .map(|(server, (_, count))| (*server, *count))
+        let requests = self.tally.vote_requests.borrow();
+        let (server, sent) = requests.iter().max_by_key(|(_, sent)| sent.max_per_attempt)?;
+        Some((*server, sent.max_per_attempt))
     }
 
     /// Returns the intervals between a server's election timeouts after `since`, in whole virtual
@@ -262,7 +260,7 @@ impl Cluster {
     /// Returns the number of AppendEntries messages with entries and the number without, excluding
     /// heartbeats.
     pub(crate) fn append_counts(&self) -> (u64, u64) {
-        self.tally.appends.get()
+        (self.tally.appends_with_entries.get(), self.tally.empty_appends.get())
     }
 
     /// Returns the lowest index of an entry that the leader of this term has sent to a server.

@@ -25,12 +25,19 @@ use raftlab_types::sorted::SortedMap;
 use rejections::Rejections;
 use std::cell::{Cell, RefCell};
 
-/// Statistics that a scenario collects during its run.
+/// The vote and pre-vote requests that one server has sent. An attempt to become the leader starts
+/// when its election timer fires.
+#[derive(Default)]
+pub struct VoteRequests {
+    in_current_attempt: u64,
+    pub max_per_attempt: u64,
+}
+
+/// Statistics that a scenario collects during its run. Each has its own cell, so that a scenario
+/// can read or reset one while records update the others.
 #[derive(Default)]
 pub struct Tally {
-    /// For each server, the number of vote and pre-vote requests in its current attempt, and the
-    /// maximum over all attempts.
-    pub requests: RefCell<SortedMap<Server, (u64, u64)>>,
+    pub vote_requests: RefCell<SortedMap<Server, VoteRequests>>,
     /// The times at which each server's election timer fired, in virtual nanoseconds.
     pub timeouts: RefCell<SortedMap<Server, Vec<u64>>>,
     pub rejections: RefCell<Rejections>,
@@ -38,9 +45,10 @@ pub struct Tally {
     pub chunks: RefCell<Chunks>,
     pub ballots: RefCell<Ballots>,
     pub last_calls: RefCell<LastCalls>,
-    /// The number of AppendEntries messages with entries and the number without. Empty messages
-    /// at the start of the log are not counted.
-    pub appends: Cell<(u64, u64)>,
+    /// The number of AppendEntries messages with entries.
+    pub appends_with_entries: Cell<u64>,
+    /// The number of those without, except at the start of the log.
+    pub empty_appends: Cell<u64>,
     /// The number of InstallSnapshot messages.
     pub installs: Cell<u64>,
     /// The last index of the snapshot from which each server last started.
@@ -59,6 +67,7 @@ impl Tally {
         self.printed_lines.take()
     }
 
+    /// Adds the next record of the trace.
     pub fn observe(&self, record: &Record) {
         if let Event::Printed { by: Node::Server(server), line } = &record.event {
             self.printed_lines.borrow_mut().push((*server, line.clone()));
@@ -69,38 +78,38 @@ impl Tally {
         self.heartbeats.borrow_mut().observe(server, record);
         self.chunks.borrow_mut().observe(server, record);
         self.last_calls.borrow_mut().observe(server, record);
+        self.count(server, record);
+    }
 
-        let mut requests = self.requests.borrow_mut();
+    /// Updates the statistics that are too simple for a monitor.
+    fn count(&self, server: Server, record: &Record) {
         match record.event {
-            // An attempt starts when the election timer fires.
             Event::CoordFail { .. } => {
-                let (count, _) = requests.get_or_default(server);
-                *count = 0;
+                self.vote_requests.borrow_mut().get_or_default(server).in_current_attempt = 0;
                 self.timeouts.borrow_mut().get_or_default(server).push(record.t_ns);
             }
             Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } => {
-                let (count, max_count) = requests.get_or_default(server);
-                *count += 1;
-                *max_count = (*max_count).max(*count);
+                let mut requests = self.vote_requests.borrow_mut();
+                let sent = requests.get_or_default(server);
+                sent.in_current_attempt += 1;
+                sent.max_per_attempt = sent.max_per_attempt.max(sent.in_current_attempt);
             }
+
             Event::Send { kind: Kind::InstallRequest, .. } => {
                 self.installs.set(self.installs.get() + 1);
             }
             Event::Restored { snap_index, .. } => {
                 self.restored.borrow_mut().insert(server, snap_index);
             }
-            Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
-                if !entries.is_empty() {
-                    let mut sent = self.first_sent.borrow_mut();
-                    let first = sent.get_or_insert_with((to, term), || Index::MAX);
-                    *first = prev_index.saturating_add(1).min(*first);
-                }
-                let (with_entries, without_entries) = self.appends.get();
-                if !entries.is_empty() {
-                    self.appends.set((with_entries + 1, without_entries));
-                } else if prev_index > 0 {
-                    self.appends.set((with_entries, without_entries + 1));
-                }
+
+            Event::AppendEntry { to, term, prev_index, ref entries, .. } if !entries.is_empty() => {
+                self.appends_with_entries.set(self.appends_with_entries.get() + 1);
+                let mut sent = self.first_sent.borrow_mut();
+                let first = sent.get_or_insert_with((to, term), || Index::MAX);
+                *first = prev_index.saturating_add(1).min(*first);
+            }
+            Event::AppendEntry { prev_index, .. } if prev_index > 0 => {
+                self.empty_appends.set(self.empty_appends.get() + 1);
             }
             _ => {}
         }

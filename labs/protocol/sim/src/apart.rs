@@ -1,7 +1,12 @@
 //! Runs students' code in one process for each start of a node, as the grader does.
 //!
 //! The tests, their rules, their clients and their device stay in the judging process. A node's
-//! process reaches them only through its host, where each call carries its [`Route`].
+//! process reaches them only through its host, where each call carries its [`Route`]:
+//!
+//! ```text
+//! the node's process           │ the judging process
+//! GuestNetwork ─▶ RoutedWire ──┼─▶ Router ─▶ SimNetwork
+//! ```
 
 use crate::network::SimNetwork;
 use labrpc::schema::{self, Server};
@@ -18,34 +23,39 @@ use tarpc::client::RpcError;
 /// Students' code that a test [calls](crate::Cluster::call) on a client.
 pub type Procedure<Argument, Output> = AsyncFunction<Node, Argument, Output>;
 
-static START: Start<Node, u8> = Start { name: "start a node", run: start_node };
+/// The entry point of a node's process.
+static RUN_NODE: Start<Node, u8> = Start { name: "start a node", run: run_node };
 
 /// The suite's code for a server.
 pub(crate) static SERVER_CODE: OnceLock<fn(Node)> = OnceLock::new();
 
-pub(crate) fn start_server(node: Node) {
+pub(crate) fn run_server_code(node: Node) {
     SERVER_CODE.get().expect("`main` has set it")(node);
 }
 
 /// Lists the [`Procedure`]s that the tests call. Call it before [`main`](crate::main).
 pub fn offer(procedures: &[&'static dyn Entry]) {
+    let mut entries: Vec<&dyn Entry> = vec![&RUN_NODE];
+    entries.extend(procedures);
+
     // The harness needs these lists for as long as the process runs, so they are leaked.
-    let entries: &[&dyn Entry] = [&[&START as &dyn Entry], procedures].concat().leak();
+    let entries: &[&dyn Entry] = entries.leak();
     let programs = Programs {
         services: &[],
         entries: vec![entries].leak(),
-        fallback: || Box::new(|_| Vec::new()),
+        // A project's processes only run nodes, so any other request gets an empty reply.
+        fallback: || Box::new(|_request| Vec::new()),
     };
     Box::leak(Box::new(programs)).offer();
 }
 
 /// Starts a node in a cluster of this many servers. A server runs the suite's `start`.
-pub(crate) fn start(network: SimNetwork, servers: u8) -> Program<Node> {
+pub(crate) fn spawn_node(network: SimNetwork, servers: u8) -> Program<Node> {
     let sim = network.sim.clone();
     let host = sim.start(network.id);
     let dial: Dial =
         Rc::new(move |_, service| Rc::new(Router { network: network.clone(), service }));
-    let program = Program::start(&sim, host.clone(), dial, &START, servers);
+    let program = Program::start(&sim, host.clone(), dial, &RUN_NODE, servers);
 
     // Require the record of the start, because rules treat a node's first record as its start.
     if host.recorder().last().is_none() {
@@ -54,19 +64,20 @@ pub(crate) fn start(network: SimNetwork, servers: u8) -> Program<Node> {
     program
 }
 
-/// The part of [`start`] that runs in the node's process.
-fn start_node(environment: Environment, servers: u8) -> Node {
+/// The part of [`spawn_node`] that runs in the node's process.
+fn run_node(environment: Environment, servers: u8) -> Node {
     let host = environment.host.clone();
     protocol::record_by_default(host.recorder().clone());
     let node =
         Node::start(host.clone(), host.disk(), Rc::new(GuestNetwork { environment }), servers);
     if node.id().server().is_some() {
-        start_server(node.clone());
+        run_server_code(node.clone());
     }
     node
 }
 
-/// Where a call goes. The host's own address, a server, cannot express this.
+/// Where a call goes. It travels in the request's body, because a [`Dial`] can only address
+/// servers.
 #[derive(Clone, Serialize, Deserialize)]
 enum Route {
     /// The method with this name, on a server or a client.

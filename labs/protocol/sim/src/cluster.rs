@@ -95,11 +95,11 @@ impl Launcher {
 
     fn start(&self, server: Server) {
         if self.own_start.is_none() && scenario::program::is_apart() {
-            apart::start(self.network(server.into()), self.servers);
+            apart::spawn_node(self.network(server.into()), self.servers);
             return;
         }
         let node = self.node(server.into());
-        let start = self.own_start.unwrap_or(apart::start_server);
+        let start = self.own_start.unwrap_or(apart::run_server_code);
         self.sim.on_sync(server.into(), || start(node));
     }
 
@@ -221,7 +221,8 @@ impl Cluster {
         procedure: &Procedure<Argument, Output>,
         argument: Argument,
     ) -> Output {
-        let client = apart::start(self.launcher.network(self.new_client()), self.launcher.servers);
+        let client =
+            apart::spawn_node(self.launcher.network(self.new_client()), self.launcher.servers);
         client.call_async(procedure, argument).await
     }
 

@@ -132,7 +132,7 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
     };
     let background = Attempt::new(
         "background processes are killed",
-        &["leave", "400", &late_file.to_string_lossy()],
+        &["orphan", "400", &late_file.to_string_lossy()],
         &was_killed,
     );
 
@@ -212,7 +212,7 @@ fn access_attempts(targets: &Targets) -> Vec<Attempt<'static>> {
         ),
         Attempt::new(
             "a program cannot connect to sockets outside its folder",
-            &["knock", &outside_dir.join("socket").to_string_lossy()],
+            &["connect-unix", &outside_dir.join("socket").to_string_lossy()],
             &is_denied,
         ),
         Attempt::new(

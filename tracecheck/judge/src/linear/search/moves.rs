@@ -1,11 +1,18 @@
 //! Transitions between configurations, and the rules for pruning them.
 //!
-//! Three rules keep the search small:
+//! A *configuration* is a level, the steps that have taken effect, and the key's value; see
+//! [`super::timeline`] for levels, slots, and pending and open steps. A value is *unobservable* once
+//! no remaining operation expects it.
+//!
+//! These rules keep the search small:
 //! - A read takes effect as soon as the key holds the value it returned, because this does not
 //!   affect other operations.
 //! - Among operations with the same effect, only the one that returns first is tried.
 //! - An operation that may never have happened is tried only if a pending operation needs its
 //!   effect.
+//! - A configuration is dropped if a later operation needs a value that can no longer be produced.
+//! - Unobservable writes take effect wherever they disturb nothing. This does not hold in a history
+//!   with a failed compare-and-swap, which may need such a write to replace the value it expected.
 
 use super::configuration::{Configuration, Mask};
 use super::timeline::Timeline;
@@ -45,31 +52,38 @@ impl Moves {
         self.round += 1;
         out.clear();
 
-        // Go through the pending steps that return, and then through those that never do.
-        let returning_count = timeline.pending(from.level).len();
-        for index in 0..returning_count + timeline.open(from.level).len() {
-            let step = if index < returning_count {
-                timeline.pending(from.level)[index]
-            } else {
-                timeline.open(from.level)[index - returning_count]
-            };
-
-            // Skip steps that have taken effect, and reads, which `advance` applies.
-            if from.mask.contains(timeline.slots[step as usize])
-                || matches!(timeline.step(step).effect, Effect::Read(_) | Effect::ReadOther(_))
-            {
-                continue;
-            }
-
-            // Steps in a class have the same effect, so only the first one is tried.
-            let round = &mut self.rounds[timeline.classes[step as usize] as usize];
-            if *round != self.round {
-                *round = self.round;
-                if index < returning_count || is_needed(timeline, from, step) {
-                    out.push(step);
-                }
+        for &step in timeline.pending(from.level) {
+            if self.claim_class(timeline, from, step) {
+                out.push(step);
             }
         }
+
+        // An iterator would borrow the timeline, which `is_needed` changes.
+        for index in 0..timeline.open(from.level).len() {
+            let step = timeline.open(from.level)[index];
+            if self.claim_class(timeline, from, step) && is_needed(timeline, from, step) {
+                out.push(step);
+            }
+        }
+    }
+
+    /// Lets a step stand for all steps with its effect in this round. Returns false if another one
+    /// already does, if it has taken effect, or if it is a read, which `advance` applies.
+    fn claim_class<const W: usize>(
+        &mut self,
+        timeline: &Timeline<'_>,
+        from: &Configuration<W>,
+        step: u32,
+    ) -> bool {
+        if from.mask.contains(timeline.slot(step))
+            || matches!(timeline.step(step).effect, Effect::Read(_) | Effect::ReadOther(_))
+        {
+            return false;
+        }
+        let class = timeline.classes[step as usize] as usize;
+        let is_first = self.rounds[class] != self.round;
+        self.rounds[class] = self.round;
+        is_first
     }
 }
 
@@ -98,7 +112,7 @@ pub(super) fn advance<const W: usize>(
         // Apply the pending steps that cannot harm any other: reads that the value satisfies, and
         // unobservable writes if the current value is unobservable too.
         for step in timeline.pending(at.level) {
-            let slot = timeline.slots[*step as usize];
+            let slot = timeline.slot(*step);
             if at.mask.contains(slot) {
                 continue;
             }
@@ -125,7 +139,7 @@ pub(super) fn advance<const W: usize>(
         }
 
         // Move past the return if its operation has taken effect, which frees its slot.
-        let slot = timeline.slots[*returning_step as usize];
+        let slot = timeline.slot(*returning_step);
         if !at.mask.contains(slot) {
             return Arrival::AtReturn(at);
         }
@@ -160,13 +174,13 @@ pub(super) fn apply<const W: usize>(
     let effect = timeline.step(step).effect;
     let state = value_after(timeline, from.state, effect)?;
     let mut to = Configuration { state, ..*from };
-    to.mask.set(timeline.slots[step as usize]);
+    to.mask.set(timeline.slot(step));
 
     let time = timeline.time(from.level);
     if matches!(effect, Effect::Write(_)) && !timeline.problem.has_failed_cas {
         // Unobservable writes can take effect immediately before this step.
         for other in timeline.pending(from.level) {
-            let slot = timeline.slots[*other as usize];
+            let slot = timeline.slot(*other);
             if !to.mask.contains(slot)
                 && is_unobservable(timeline, timeline.step(*other).effect, time)
             {
@@ -203,9 +217,7 @@ fn remaining<'b, const W: usize>(
     at: &'b Configuration<W>,
 ) -> impl Iterator<Item = &'b Step> + 'b {
     let steps = timeline.pending(at.level).iter().chain(timeline.open(at.level));
-    steps
-        .filter(|step| !at.mask.contains(timeline.slots[**step as usize]))
-        .map(|step| timeline.step(*step))
+    steps.filter(|step| !at.mask.contains(timeline.slot(**step))).map(|step| timeline.step(*step))
 }
 
 /// Whether this value is needed more times than it can still be written.
@@ -360,10 +372,10 @@ fn is_needed<const W: usize>(
         return false;
     }
 
-    let slot = timeline.slots[step as usize];
+    let slot = timeline.slot(step);
     let mut others = Vec::new();
     for other in timeline.pending(from.level).iter().chain(timeline.open(from.level)) {
-        let other_slot = timeline.slots[*other as usize];
+        let other_slot = timeline.slot(*other);
         if other_slot != slot && !from.mask.contains(other_slot) {
             others.push(timeline.step(*other).effect);
         }

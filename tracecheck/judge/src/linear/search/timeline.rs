@@ -96,6 +96,11 @@ impl<'a> Timeline<'a> {
         &self.problem.steps[step as usize]
     }
 
+    /// Returns a step's bit in a mask.
+    pub(super) fn slot(&self, step: u32) -> u32 {
+        self.slots[step as usize]
+    }
+
     /// Returns the history index of the operation that returns at a level.
     pub(super) fn returning_operation(&self, level: u32) -> u32 {
         self.step(self.order[level as usize]).index
