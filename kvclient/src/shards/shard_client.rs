@@ -65,7 +65,7 @@ impl ShardClient {
     /// Stops the client.
     pub fn stop(self) {
         drop(self.router);
-        let client_id = self.last_op.client_id;
-        self.host.recorder().record(Event::KvslibStop { client_id }, None, None);
+        let stop = Event::KvslibStop { client_id: self.last_op.client_id };
+        self.host.recorder().record(stop, None, None);
     }
 }

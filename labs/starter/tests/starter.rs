@@ -254,6 +254,15 @@ fn assistants_must_not_edit_students_files() {
 
 /// Leaked solution or mutant code is detected in any file.
 #[test]
+fn the_real_starter_reveals_no_solution() -> anyhow::Result<()> {
+    let course = labs::kit_files::read(course_root())?;
+    let starter = generate(course_root(), &Handout::default())?;
+    let leaks = starter::check::leaks::find(&course, &starter).expect("the markers are valid");
+    assert!(leaks.is_empty(), "{leaks:#?}");
+    Ok(())
+}
+
+#[test]
 fn leaks_are_found() {
     use starter::check::leaks;
     let line = "let votes = self.votes.iter().filter(|vote| vote.granted).count();";
