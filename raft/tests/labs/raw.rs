@@ -48,12 +48,14 @@ impl RawPeer {
                 match_index: None,
                 says: None,
             };
-            recorder.record(send_event, None, None);
             let client = RaftRpcClient::from(connect_to(&self.cluster.sim, recorder, *to));
             let args = VoteArgs { term, candidate: self.me, last_index: 0, last_term: 0 };
             let seen_term = self.term.clone();
+            let recorder = recorder.clone();
             // A call is not sent until it is polled, so spawn each one as a task on this server.
             self.host.spawn(Box::pin(async move {
+                // The call names this server's last record as its cause.
+                recorder.record(send_event, None, None);
                 if let Ok(reply) = client.request_vote(context(), args).await {
                     seen_term.set(seen_term.get().max(reply.term));
                 }

@@ -20,7 +20,7 @@ use crate::harness::simulate;
 use crate::setup::Setup;
 use anyhow::{Context, ensure};
 use labrpc::real::FileDisk;
-use labrpc::schema::{Node, write_header, write_record};
+use labrpc::schema::{Event, Node, Record, write_header, write_record};
 use labrpc::{decode, encode};
 use monitors::raft::Deliveries;
 use raft::core::{
@@ -30,7 +30,7 @@ use raft::core::{
 use raft::release::Release;
 use raft::storage::{self, Storage};
 use scenario::{Ending, ExtraTest};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::rc::Rc;
 
@@ -433,6 +433,7 @@ fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
     for scenario in crate::scenarios() {
         let seed = if scenario.seeded { 7 } else { 0 };
         let run = (scenario.run)(seed);
+        ensure_messages_reach_their_addressee(&run.records).context(scenario.name)?;
         let mut own_trace = Vec::new();
         write_header(&run.header, &mut own_trace);
         for record in &run.records {
@@ -449,5 +450,21 @@ fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
     }
     std::fs::remove_dir_all(&folder)?;
     ensure!(compared_count == names.len() && compared_count > 0, "no traces were compared");
+    Ok(())
+}
+
+/// Arrows and answers follow a message by its cause, which the test's own servers must set too.
+fn ensure_messages_reach_their_addressee(records: &[Record]) -> anyhow::Result<()> {
+    let mut addressees = BTreeMap::new();
+    for record in records {
+        if let Event::Send { to, .. } = record.event {
+            addressees.insert(record.at, to);
+        } else if let Event::Recv { .. } = record.event
+            && let Some(cause) = record.cause
+            && let Some(&to) = addressees.get(&cause)
+        {
+            ensure!(record.server() == Some(to), "{record} names a message to {to} as its cause");
+        }
+    }
     Ok(())
 }
