@@ -143,6 +143,7 @@ fn an_entry_that_was_never_executed_is_traced_to_its_overwrite() {
             "s2 forwards it to s1",
             "s1, the coordinator of term 1, receives it from s2",
             "s1 appends it as entry 2 of term 1",
+            "s2 becomes the coordinator of term 2",
             "s1 loses entry 2",
             "s2 commits a different entry at index 2",
         ],

@@ -135,7 +135,9 @@ impl Faults {
         if !incoming.is_empty() {
             parts.push(format!("receives nothing from {}", name_peers(&incoming, peer_count)));
         }
-        if !outgoing.is_empty() {
+        if outgoing.len() == peer_count {
+            parts.push("cannot reach any server".to_owned());
+        } else if !outgoing.is_empty() {
             parts.push(format!("cannot reach {}", name_peers(&outgoing, peer_count)));
         }
         Some(parts.join(", "))

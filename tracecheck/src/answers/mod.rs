@@ -154,6 +154,8 @@ pub struct Inquiry<'a> {
     undelivered: FxHashMap<usize, Option<usize>>,
     /// The positions of the records about each operation.
     operations: BTreeMap<Op, Vec<usize>>,
+    /// The positions at which a server becomes the leader.
+    victories: Vec<usize>,
     attempts: Vec<attempts::Attempt>,
 }
 
@@ -183,7 +185,11 @@ impl<'a> Inquiry<'a> {
 
         let subjects = std::mem::take(&mut background.subjects);
         let mut operations: BTreeMap<Op, Vec<usize>> = BTreeMap::new();
+        let mut victories = Vec::new();
         for (position, record) in records.iter().enumerate() {
+            if let Event::CoordElected { .. } = record.event {
+                victories.push(position);
+            }
             for op in subjects.ops(&record.event) {
                 operations.entry(op).or_default().push(position);
             }
@@ -210,6 +216,7 @@ impl<'a> Inquiry<'a> {
             overwrites,
             undelivered,
             operations,
+            victories,
         }
     }
 

@@ -100,8 +100,23 @@ impl Inquiry<'_> {
         }
         sentences.extend(self.describe_last_losses(&journey.messages));
 
+        self.follow_elections(&mut journey);
         let lines = fold_repetitions(journey.steps.into_values());
         Some(Answer { title: self.name_operation(op), conclusion: sentences.join(" "), lines })
+    }
+
+    /// Adds the elections during the journey whose winners take part in the rest of it.
+    fn follow_elections(&self, journey: &mut Journey) {
+        let Some(&start) = journey.steps.keys().next() else { return };
+        for &position in self.victories.iter().filter(|position| **position > start) {
+            let winner = self.records[position].at.node;
+            if let Event::CoordElected { term, .. } = self.records[position].event
+                && journey.steps.range(position..).any(|(_, line)| line.at.node == winner)
+            {
+                let text = format!("{winner} becomes the coordinator of term {term}");
+                journey.add_detail(position, self.line(position, text));
+            }
+        }
     }
 
     /// Adds the overwrites of an operation's entries to the journey. Returns a sentence on how each
@@ -484,7 +499,7 @@ fn drops_entry(event: &Event, key: EntryKey) -> bool {
     }
 }
 
-/// Counts the forwarded requests: `It was forwarded 4 times from s2 to s1 and from s2 to s3.`
+/// Counts the forwarded requests: `It was forwarded 4 times from s2 to s1 and once from s2 to s3.`
 fn describe_forwards(messages: &[Message]) -> Option<String> {
     let mut counts: IndexMap<(Node, Node), u64> = IndexMap::new();
     for message in messages.iter().filter(|message| message.kind == KvKind::Forward) {
@@ -492,9 +507,10 @@ fn describe_forwards(messages: &[Message]) -> Option<String> {
     }
 
     let mut routes = Vec::new();
-    for ((from, to), count) in counts {
+    for ((from, to), count) in &counts {
         routes.push(match count {
-            1 => format!("from {from} to {to}"),
+            1 if counts.len() == 1 => format!("from {from} to {to}"),
+            1 => format!("once from {from} to {to}"),
             _ => format!("{count} times from {from} to {to}"),
         });
     }

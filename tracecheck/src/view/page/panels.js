@@ -63,7 +63,7 @@ function showEvent() {
     questionsAbout(i),
     cause[i] >= 0 ? make("p", {}, make("b", {}, "Caused by"), eventButton(cause[i], "↑")) : null,
     came >= 0 ? make("p", {}, make("b", {}, "In response to"), eventButton(came, "↑")) : null,
-    effects.length ? make("p", {}, make("b", {}, own.length ? "Causes" : "This step causes"),
+    effects.length ? make("p", {}, make("b", {}, own.length ? "Causes" : `Effects of other events on ${nodes[node[i]]} at this time`),
       ...effects.slice(0, MAX_EFFECTS).map((one) => eventButton(one, "↓")), rest > 0 ? `and ${rest} more` : "") : null,
     operationOf(i));
 }
