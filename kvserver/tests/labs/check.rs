@@ -20,8 +20,7 @@ pub fn ok<T>(operation: &str, result: Result<T, KvError>) -> Result<T, Expectati
     result.map_err(|error| {
         design_violation(
             format!("`{operation}` failed: {error}."),
-            "It should have succeeded: a quorum of servers was available, and the client had \
-             enough time.",
+            "It should have succeeded: the service was available, and the client had enough time.",
         )
     })
 }
@@ -51,9 +50,9 @@ pub(crate) fn describe(response: Option<&Response>) -> String {
         Some(Response::Done(outcome)) => format!("executed with the outcome {outcome}"),
         Some(Response::Refused { why: reason, taken }) => {
             let reason = match reason {
-                Refusal::NoQuorum => "because there is no quorum",
-                Refusal::Busy => "because too many requests are waiting",
-                Refusal::NotCoordinator => "by a server that is not the coordinator",
+                Refusal::NoQuorum => "with `NoQuorum`",
+                Refusal::Busy => "with `Busy`",
+                Refusal::NotCoordinator => "with `NotCoordinator`",
             };
             format!("refused {reason}{}", if *taken { ", but may still be executed" } else { "" })
         }

@@ -4,7 +4,8 @@
 //! parses and shortens that text.
 //!
 //! Fields that still have their initial values are left out. That removes the settings and the
-//! fields of later labs without knowing the design.
+//! fields of later labs without knowing the design. Numbers and `None` stay, because they are what
+//! a forgotten assignment leaves.
 
 use crate::inspection::StepFields;
 use crate::report::{append_marked_row, append_row};
@@ -22,7 +23,7 @@ const MAX_ROW_CHARS: usize = 250;
 /// Maximum length of an unchanged field.
 const MAX_UNCHANGED_FIELD_CHARS: usize = 170;
 /// Maximum length of all unchanged fields together.
-const MAX_UNCHANGED_ROW_CHARS: usize = 380;
+const MAX_UNCHANGED_ROW_CHARS: usize = 440;
 
 /// A field of a struct or an entry of a map, as `Debug` prints it.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,7 +56,7 @@ pub(crate) fn render(step: &StepFields) -> String {
         let text = format!("{}: {}", old.name, compare(old.value, new.value, sender));
         if old.value != new.value {
             append_marked_row(&mut out, &truncate(&text, MAX_ROW_CHARS));
-        } else if !initial_fields.contains(&old) {
+        } else if !initial_fields.contains(&old) || is_number_or_none(old.value) {
             unchanged.push(truncate(&text, MAX_UNCHANGED_FIELD_CHARS));
         }
     }
@@ -63,6 +64,10 @@ pub(crate) fn render(step: &StepFields) -> String {
         append_row(&mut out, "", &truncate(&unchanged.join(", "), MAX_UNCHANGED_ROW_CHARS));
     }
     out
+}
+
+fn is_number_or_none(value: &str) -> bool {
+    value == "None" || value.parse::<u64>().is_ok()
 }
 
 /// Returns a value with `old → new` in each place that has changed. `sender` is the server that

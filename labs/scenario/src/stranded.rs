@@ -1,5 +1,5 @@
-//! Explains a *stranded* request, which is a client's request that never got an answer. It adds to
-//! the failure report where the request is stuck, and the events that led to that.
+//! Explains a *stranded* request, which is a client's request that got no answer or was given up.
+//! It adds to the failure report where the request is stuck, and the events that led to that.
 //!
 //! The events that strand a request are often long before the end of the run, so the last events
 //! would not show them.
@@ -34,7 +34,9 @@ struct Attempt {
 
 /// If the failure is about a request without an answer, adds the request and its events.
 pub(crate) fn explain(records: &[Record], mut failure: Failure) -> Failure {
-    let Some(Request { op, arrival }) = find_request(records, &failure) else { return failure };
+    let Some(Request { op, arrival }) = find_request(records, &failure) else {
+        return explain_failed_return(records, failure);
+    };
 
     // Describe the invocation.
     let invocation = records.iter().find_map(|record| match &record.event {
@@ -67,6 +69,67 @@ pub(crate) fn explain(records: &[Record], mut failure: Failure) -> Failure {
     }
     failure.rows.push(Row::new("request", text));
     failure
+}
+
+/// If a test ends at the moment that an operation fails, and names no events itself, shows that
+/// operation's last attempt.
+fn explain_failed_return(records: &[Record], mut failure: Failure) -> Failure {
+    if failure.kind != CauseKind::Expectation || !matches!(failure.witnesses(), Some([])) {
+        return failure;
+    }
+    let Some((returned, op)) = find_failed_return(records) else { return failure };
+
+    let mut arrival = None;
+    let mut sent_responses = 0;
+    let mut has_response = false;
+    for (position, record) in records.iter().enumerate() {
+        match record.event {
+            Event::KvRecv { kind: KvKind::Request, op: other, .. } if other == op => {
+                arrival = Some(position);
+            }
+            Event::KvSend { kind: KvKind::Reply, op: other, .. } if other == op => {
+                sent_responses += 1
+            }
+            Event::KvRecv { kind: KvKind::Reply, op: other, .. } if other == op => {
+                has_response = true
+            }
+            _ => {}
+        }
+    }
+    let Some(arrival) = arrival else { return failure };
+
+    let client = returned.at.node;
+    let Record { at, t_ns, .. } = records[arrival];
+    let mut text = format!(
+        "{op} last reached {} at {}, and {client} returned at {}.",
+        at.node,
+        seconds(t_ns),
+        seconds(returned.t_ns)
+    );
+    if sent_responses > 1 && !has_response {
+        text += &format!(
+            " {client} received none of the {sent_responses} responses. Unless they were lost, it \
+             stopped waiting too early; an attempt's deadline is a point in time, not a duration."
+        );
+    }
+    failure.rows.push(Row::new("request", text));
+
+    let mut witnesses = vec![Witness { at, note: "the last arrival".to_owned() }];
+    witnesses.extend(later_events(records, arrival, op));
+    witnesses.push(Witness { at: returned.at, note: "given up".to_owned() });
+    failure.focus = Focus::Request(witnesses);
+    failure
+}
+
+/// Returns the last return of an operation, if it is unsuccessful and no time has passed since.
+fn find_failed_return(records: &[Record]) -> Option<(&Record, Op)> {
+    let end_ns = records.last()?.t_ns;
+    for record in records.iter().rev().take_while(|record| record.t_ns == end_ns) {
+        if let Event::Return { op, outcome } = &record.event {
+            return if outcome.is_ok() { None } else { Some((record, *op)) };
+        }
+    }
+    None
 }
 
 /// Returns the request that the failure is about, if any.

@@ -91,10 +91,12 @@ fn evidence(run: &RunLine) -> Evidence {
 fn explanation(run: &RunLine) -> String {
     let report = run.report.as_deref().unwrap_or_default();
     // Skip the title, the blank line after it, and the row that says what the test tried, with its
-    // continuation lines. Take the rows from there up to the table of events or the commands.
+    // continuation lines. Take the rows from there up to the events' caption or the commands.
     let lines = report.lines().skip(2);
     let lines = lines.skip_while(|line| line.starts_with("  tried") || line.starts_with("   "));
-    let rows = lines.take_while(|line| !line.is_empty() && !line.starts_with("  replay"));
+    let rows = lines.take_while(|line| {
+        !line.is_empty() && !line.starts_with("  before") && !line.starts_with("  replay")
+    });
     let mut text: String = rows.map(|row| format!("{row}\n")).collect();
     if text.is_empty() {
         append_row(&mut text, "happened", report.lines().next().unwrap_or_default());

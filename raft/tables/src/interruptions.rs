@@ -79,6 +79,7 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
     }
     if part == Part::Reads {
         rows.push(slowness::stream_of_reads());
+        rows.push(slowness::read_before_first_commit());
     }
     rows
 }

@@ -143,6 +143,48 @@ fn read_continuously(cluster: &mut Cluster) -> ScenarioResult {
     ))
 }
 
+/// Returns a row in which a new leader's heartbeats overtake its first entry.
+pub(crate) fn read_before_first_commit() -> Row {
+    let description = "s2 is elected before it learns of s1's last commit, and gets a read. Its \
+                       heartbeats arrive before its entries.";
+    Row {
+        description: description.to_owned(),
+        servers: Set::first(3),
+        config: Part::Reads.config(Set::first(3)),
+        past: Past::default(),
+        play: Box::new(read_at_new_leader),
+    }
+}
+
+fn read_at_new_leader(cluster: &mut Cluster) -> ScenarioResult {
+    cluster.promote(S1, cluster.world.servers, Role::Leader)?;
+    cluster.commit(S1, cluster.world.servers, 1)?;
+    cluster.settle()?;
+
+    let command = cluster.propose(S1)?;
+    cluster.lead_until(S1, Set::of([S2]), "commit a command", &|cluster| {
+        cluster.lacking(Set::of([S1]), command).is_empty()
+    })?;
+    let committed = cluster.state(S1).commit_index;
+    cluster.connect(Set::of([S2, S3]));
+    cluster.promote(S2, Set::of([S3]), Role::Leader)?;
+
+    cluster.read(S2)?;
+    cluster.fire(S2, Timer::Heartbeat)?;
+    cluster.deliver_all(&|packet| !carries_entry(packet))?;
+    cluster.await_answers()?;
+    match cluster.answers(S2).read {
+        Some(Ok(index)) if index < committed => Err(unmet(
+            "thesis §6.4",
+            format!("s2 answered with index {index}, but s1 had already committed {committed}."),
+            "A new leader should commit an entry of its own term before it relies on its commit \
+             index.",
+            cluster.witnesses(Set::of([S2])),
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// Returns a row in which the new server receives entries only as fast as they are proposed.
 pub(crate) fn slow_new_server() -> Row {
     Row {

@@ -241,15 +241,17 @@ impl Cluster {
                      heartbeat."
                 ),
             ),
-            Some(ms) => (
-                format!(
+            Some(ms) => {
+                let message = format!(
                     "At {now}, {first} had abandoned {leader}, the leader of term {term}: it had \
                      not received a heartbeat from {leader} for {ms} ms."
-                ),
-                format!(
-                    "{leader} should have sent a heartbeat every 50 ms while it was the leader."
-                ),
-            ),
+                );
+                let expected = format!(
+                    "{leader} should have sent a heartbeat every 50 ms while it was the leader. It \
+                     may not be setting its heartbeat timer again each time that it fires."
+                );
+                return unmet("§5.2", message, expected, self.last_records(&[leader]));
+            }
         };
         unmet("§5.2", message, expected, self.last_records(&removed[..removed.len().min(2)]))
     }

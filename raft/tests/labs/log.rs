@@ -191,7 +191,19 @@ impl Cluster {
             return (expected, self.last_records(&[leader]));
         };
         if let Some(stall) = self.describe_last_call(leader, follower) {
-            return (format!("{expected} {stall}"), call.witnesses());
+            let mut expected = format!("{expected} {stall}");
+            if !call.has_reply() {
+                expected +=
+                    " It may still count the failed call as in flight, or its data as sent.";
+            }
+            return (expected, call.witnesses());
+        }
+        if let Some(witnesses) = call.needless_repetition() {
+            let expected = format!(
+                "{expected} Instead it repeats what {follower} has acknowledged, so it may not be \
+                 advancing nextIndex after that reply."
+            );
+            return (expected, witnesses);
         }
         let expected = format!(
             "{follower} should catch up to index {last}. It was sent data within the last second, \

@@ -1,7 +1,7 @@
 //! Lab 3A: requests that wait for a coordinator or a quorum, or that exceed the limit on waiting
 //! requests.
 
-use crate::check::{check_value, describe, ok};
+use crate::check::{check_value, describe, design_violation, ok};
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
@@ -172,14 +172,12 @@ async fn expect_success(
     if matches!(response, Some(Response::Done(_))) {
         return Ok(());
     }
-    Err(unmet(
-        "the course's design",
+    Err(design_violation(
         format!(
             "`{call}`, sent once to {server} with a {within_ms} ms timeout, was {}.",
             describe(response.as_ref())
         ),
         expected,
-        cluster.witnesses(&cluster.all()),
     ))
 }
 
@@ -409,8 +407,8 @@ fn pending_requests_taken_over(seed: u64) -> Run {
         for other in &others {
             cluster.sim.cut(old_leader, *other);
         }
-        let expected = "The server should learn of the new coordinator, and forward the requests \
-                        that it could not complete itself.";
+        let expected = "A deposed coordinator should stop waiting for its own proposals and \
+                        reads, and forward those requests once it knows its successor.";
         let requests = join3(
             expect_success(&cluster, old_leader, put("a", "1"), 3_500, expected),
             expect_success(&cluster, old_leader, get("b"), 3_500, expected),

@@ -25,6 +25,8 @@ pub struct LastCall {
     reply: Option<Reply>,
     /// The last reply of any kind since the call.
     last_contact: Option<Stamp>,
+    /// The acknowledgement of an earlier call with the same payload.
+    earlier_ack: Option<Stamp>,
 }
 
 #[derive(Clone, Copy)]
@@ -33,10 +35,10 @@ struct Reply {
     says: Says,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Payload {
     Entries { last: Index },
-    Chunk { offset: u64 },
+    Chunk { upto: Index, offset: u64 },
 }
 
 impl LastCalls {
@@ -46,8 +48,8 @@ impl LastCalls {
                 let Some(&EntryId(last, ..)) = entries.last() else { return };
                 (to, term, Payload::Entries { last })
             }
-            Event::Send { to, term, says: Some(Says::Chunk { offset, .. }), .. } => {
-                (to, term, Payload::Chunk { offset })
+            Event::Send { to, term, says: Some(Says::Chunk { upto, offset, .. }), .. } => {
+                (to, term, Payload::Chunk { upto, offset })
             }
             Event::Recv { kind: Kind::AppendReply | Kind::InstallReply, from, says, .. } => {
                 if let Some(call) = self.calls.get_mut(&(server, from)) {
@@ -57,8 +59,22 @@ impl LastCalls {
             }
             _ => return,
         };
+
+        let earlier_ack = match self.calls.get(&(server, follower)) {
+            Some(call) if call.term == term && call.payload == payload => call.last_ack(),
+            _ => None,
+        };
         let Record { at, t_ns, .. } = *record;
-        let call = LastCall { term, t_ns, at, follower, payload, reply: None, last_contact: None };
+        let call = LastCall {
+            term,
+            t_ns,
+            at,
+            follower,
+            payload,
+            reply: None,
+            last_contact: None,
+            earlier_ack,
+        };
         self.calls.insert((server, follower), call);
     }
 
@@ -83,12 +99,31 @@ impl LastCall {
         }
     }
 
+    fn last_ack(&self) -> Option<Stamp> {
+        match self.reply {
+            Some(Reply { at, says: Says::Agree(_) | Says::Installed }) => Some(at),
+            _ => self.earlier_ack,
+        }
+    }
+
+    pub fn has_reply(&self) -> bool {
+        self.reply.is_some()
+    }
+
+    /// If the follower had already acknowledged this payload, returns the records that show it.
+    pub fn needless_repetition(&self) -> Option<Vec<Witness>> {
+        Some(vec![
+            Witness { at: self.earlier_ack?, note: "acknowledged".to_owned() },
+            Witness { at: self.at, note: "sent again".to_owned() },
+        ])
+    }
+
     /// Describes the call and how it ended, as the end of a sentence that starts with "it".
     pub fn describe(&self) -> String {
         let follower = self.follower;
         let payload = match self.payload {
             Payload::Entries { last } => format!("entries up to {last}"),
-            Payload::Chunk { offset } => format!("the snapshot chunk at byte {offset}"),
+            Payload::Chunk { offset, .. } => format!("the snapshot chunk at byte {offset}"),
         };
         let ending = match self.reply.map(|reply| reply.says) {
             None => "and got no reply to that call".to_owned(),

@@ -44,9 +44,17 @@ fn role_or_term_mismatch(server: Server, state: &State, expected: &Expected) -> 
     if let Some(role) = expected.role.filter(|role| *role != state.role) {
         let actual = role_name(state.role);
         let expected = role_name(role);
+        let suspicion = match (state.role, role) {
+            (Role::PreCandidate, Role::Candidate) => {
+                " It may not be counting its own pre-vote, or the granted ones, whose requests are \
+                 for its next term (thesis §9.6)."
+            }
+            (Role::Candidate, Role::Leader) => " It may not be counting the granted votes (§5.2).",
+            _ => "",
+        };
         return mismatch(
             format!("{server} is {actual} in term {term}, not {expected}."),
-            format!("{server} should be {expected} after the messages it received."),
+            format!("{server} should be {expected} after the messages it received.{suspicion}"),
         );
     }
     let expected = expected.term.filter(|expected| *expected != term)?;
@@ -240,10 +248,12 @@ fn log_mismatch(
     }
 
     let expected = expected.snapshot.filter(|index| *index != base)?;
+    let actual = match base {
+        0 => format!("{server}'s log does not start with a snapshot."),
+        _ => format!("{server}'s snapshot covers the entries up to {base}, not up to {expected}."),
+    };
     Some(Mismatch {
-        actual: format!(
-            "{server}'s snapshot covers the entries up to {base}, not up to {expected}."
-        ),
+        actual,
         expected: format!("{server} should have the snapshot up to {expected} by now (§7)."),
         claims_too_much: base > expected,
     })

@@ -205,7 +205,8 @@ impl Outgoing<'_> {
 
         let Some(write) = write else {
             return failure(format!(
-                "{server} should have written and synced {required} before sending the message."
+                "{server} should have written and synced {required} before sending the message. No \
+                 such write was waiting for a sync, so it may be missing."
             ));
         };
         match answered {

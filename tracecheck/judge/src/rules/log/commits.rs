@@ -115,7 +115,10 @@ impl Rule for LeaderCommits {
                     "{server} committed entry {index} in term {term} when {holders} had \
                      it{voter_list}; a quorum is {required}."
                 ),
-                format!("{server} should have waited until {quorum} had the entry{place}."),
+                format!(
+                    "{server} should have waited until {quorum} had the entry{place}. It may have \
+                     miscounted, or set a matchIndex beyond what a reply confirmed."
+                ),
             )
         } else {
             Failure::new(
