@@ -128,10 +128,11 @@ fn the_failing_step_shows_its_fields() {
             * log: [1 × {term: 0, …}, 1 × {term: 1, …}] → [1 × {term: 0, …},
               2 × {term: 1, …}]
             * next: {s2: 1, s3: 2 → 3}
-              name: "a, {b", data: [20 items]
+              applied: 0, name: "a, {b", data: [20 items]
   state  "#;
     assert_contains(&witnessed, expected);
-    let expected = "fields s1 before the step that panicked input: 3 votes: {s1, s2}, name:";
+    let expected =
+        "fields s1 before the step that panicked input: 3 applied: 0, votes: {s1, s2}, name:";
     assert_contains(&join_lines(&panicked), expected);
 }
 

@@ -30,7 +30,9 @@ struct Entry {
 #[derive(Debug, Default)]
 struct Core {
     #[allow(dead_code, reason = "only its `Debug` output is used")]
-    setting: u8,
+    setting: bool,
+    #[allow(dead_code, reason = "only its `Debug` output is used")]
+    applied: u8,
     votes: BTreeSet<Server>,
     name: String,
     data: Vec<u8>,
