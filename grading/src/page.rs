@@ -148,7 +148,10 @@ const CONCLUSION: &str = "
 ## Do the reports name the cause?
 
 With **older** tests, language models that had not seen the code read the first report of each of 270 known bugs, and named the cause.
-Another model found 89 % to 91 % of the answers right (model-labelled). For unseen bugs, the first report named the cause for 18 of 28.
+Another model found 89 % to 91 % of the answers right (model-labelled).
+
+A model that had only the starter solved labs 1 to 3, and planted 20 typical mistakes. **Before any report was changed, the first one named
+the cause for 10**, and in part for 7 more. Today's reports, which were tuned on these mistakes, name it for 18 (model-labelled).
 
 ## Repeat a measurement
 

@@ -46,8 +46,8 @@ fn role_or_term_mismatch(server: Server, state: &State, expected: &Expected) -> 
         let expected = role_name(role);
         let suspicion = match (state.role, role) {
             (Role::PreCandidate, Role::Candidate) => {
-                " It may not be counting its own pre-vote, or the granted ones, whose requests are \
-                 for its next term (thesis §9.6)."
+                " It may not be counting every pre-vote. Their requests carry its next term, not its \
+                 current one (thesis §9.6)."
             }
             (Role::Candidate, Role::Leader) => " It may not be counting the granted votes (§5.2).",
             _ => "",
