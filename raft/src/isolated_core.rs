@@ -306,14 +306,7 @@ impl AnyCore for RemoteCore {
 /// The remote side: runs a core and answers the driver's requests. The first request starts the
 /// core.
 #[derive(Default)]
-pub struct CoreServer {
-    /// `None` until the first request.
-    core: Option<TestedCore>,
-    /// See [`start_isolated`].
-    whole_log: bool,
-    /// The configuration that was last sent to the driver.
-    last_membership: Membership,
-}
+pub struct CoreServer(Responder<Core>);
 
 impl CoreServer {
     /// Answers one request.
@@ -321,6 +314,45 @@ impl CoreServer {
     /// # Panics
     /// Panics if the request cannot be decoded or if the core panics.
     pub fn answer(&mut self, request: &[u8]) -> Vec<u8> {
+        self.0.answer(request, |me, config, saved| {
+            let (core, effects) = Core::restore(me, config, saved);
+            (Box::new(core), effects)
+        })
+    }
+}
+
+/// Like [`CoreServer`], for a [`TestedCore`]. It is a separate type because it is not `Send`.
+#[derive(Default)]
+pub struct TestedCoreServer(Responder<dyn AnyCore>);
+
+impl TestedCoreServer {
+    /// See [`CoreServer::answer`].
+    pub fn answer(&mut self, request: &[u8]) -> Vec<u8> {
+        self.0.answer(request, start_in_process)
+    }
+}
+
+struct Responder<C: ?Sized> {
+    /// `None` until the first request.
+    core: Option<Box<C>>,
+    /// See [`start_isolated`].
+    whole_log: bool,
+    /// The configuration that was last sent to the driver.
+    last_membership: Membership,
+}
+
+impl<C: ?Sized> Default for Responder<C> {
+    fn default() -> Self {
+        Responder { core: None, whole_log: false, last_membership: Membership::default() }
+    }
+}
+
+impl<C: AnyCore + ?Sized> Responder<C> {
+    fn answer(
+        &mut self,
+        request: &[u8],
+        start: impl FnOnce(Server, Config, Saved) -> (Box<C>, Vec<Effect>),
+    ) -> Vec<u8> {
         let previous_commit = self.core.as_ref().map_or(0, |core| core.state().commit_index);
         let mut effects = Vec::new();
         let mut log = None;
@@ -331,19 +363,18 @@ impl CoreServer {
                 let StartRequest { me, config, saved, whole_log } =
                     decode(request).expect("the driver's first request starts the core");
                 self.whole_log = whole_log;
-                let (core, first_effects) =
-                    TestedCore::restore(me, config.into_owned(), saved.into_owned());
+                let (core, first_effects) = start(me, config.into_owned(), saved.into_owned());
                 effects = first_effects;
                 self.core.insert(core)
             }
             Some(core) => {
                 let input = decode(request).expect("the driver sends a valid input");
-                log = step_for_driver(core, input, &mut effects);
+                log = step_for_driver(core.as_mut(), input, &mut effects);
                 core
             }
         };
         if self.whole_log {
-            log = Some(abridged_log(core, previous_commit));
+            log = Some(abridged_log(core.as_ref(), previous_commit));
         }
 
         // Send the configuration only if it has changed.
@@ -357,13 +388,17 @@ impl CoreServer {
 }
 
 /// Steps a core, and returns the part of its log that the driver reads after this step.
-fn step_for_driver(core: &mut TestedCore, input: Input, effects: &mut Vec<Effect>) -> Option<Log> {
+fn step_for_driver(
+    core: &mut (impl AnyCore + ?Sized),
+    input: Input,
+    effects: &mut Vec<Effect>,
+) -> Option<Log> {
     let previous_commit = core.state().commit_index;
     let snapshot_index = match input {
         Input::Snapshot { index, .. } => Some(index),
         _ => None,
     };
-    core.step(input, effects);
+    core.step_with(input, effects);
 
     match snapshot_index {
         // After a snapshot, the driver also reads the last entry that the snapshot covers.
@@ -378,7 +413,7 @@ fn step_for_driver(core: &mut TestedCore, input: Input, effects: &mut Vec<Effect
 /// Returns the whole log with its large commands emptied, so that a response does not take
 /// megabytes. Commands that were committed after `previous_commit` stay, because the driver reads
 /// them.
-fn abridged_log(core: &TestedCore, previous_commit: Index) -> Log {
+fn abridged_log(core: &(impl AnyCore + ?Sized), previous_commit: Index) -> Log {
     const MAX_COMMAND_BYTES: usize = 4_096;
     let log = core.log();
     let newly_committed = previous_commit + 1..=core.state().commit_index;
@@ -396,7 +431,7 @@ fn abridged_log(core: &TestedCore, previous_commit: Index) -> Log {
 
 /// Returns the committed entries after `from`, as a log that starts there or at the end of the
 /// snapshot.
-fn committed_since(core: &TestedCore, from: Index) -> Log {
+fn committed_since(core: &(impl AnyCore + ?Sized), from: Index) -> Log {
     let log = core.log();
     let from = from.max(log.base().0);
     let entries =

@@ -107,7 +107,7 @@ fn script(mode: UnsafeMode) -> String {
 /// Returns the request handler for the separate process. It serves requests for a server's core, an
 /// exploration, a table or a script.
 pub fn answer() -> scenario::RequestHandler {
-    let mut core = raft::isolated_core::CoreServer::default();
+    let mut core = raft::isolated_core::TestedCoreServer::default();
     Box::new(move |request| {
         if let Some(response) = raft_tables::answer(request) {
             return response;

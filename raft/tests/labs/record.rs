@@ -5,7 +5,7 @@ use crate::script::from_run;
 use anyhow::{Context, bail};
 use labrpc::decode;
 use raft::core::{Config, Effect, Input, Log, Membership, Saved, Server, State};
-use raft::isolated_core::{CoreServer, CoreTransport};
+use raft::isolated_core::{CoreTransport, TestedCoreServer};
 use std::cell::RefCell;
 
 /// A core's response to a request.
@@ -32,7 +32,7 @@ pub(crate) fn recording_core() -> Option<CoreTransport> {
     if RECORDING.with_borrow(Option::is_none) {
         return None;
     }
-    let mut core_server = CoreServer::default();
+    let mut core_server = TestedCoreServer::default();
     let mut me = None;
     Some(Box::new(move |request| {
         let answer = core_server.answer(request);
