@@ -83,9 +83,20 @@ pub fn mirror(files: &Files, directory: &Path) -> anyhow::Result<()> {
         for path in paths_below(directory)?.iter().filter(|path| !files.contains_key(*path)) {
             std::fs::remove_file(directory.join(path))
                 .with_context(|| format!("cannot delete {path} in {}", directory.display()))?;
+            remove_empty_parents(&directory.join(path), directory);
         }
     }
     write(files, directory)
+}
+
+/// Removes the empty folders between a deleted file and `root`. Cargo would take one in
+/// `labs/projects` for a crate without a manifest.
+fn remove_empty_parents(file: &Path, root: &Path) {
+    for folder in file.ancestors().skip(1) {
+        if folder == root || std::fs::remove_dir(folder).is_err() {
+            break;
+        }
+    }
 }
 
 /// Adds the files below `subdirectory` to `paths`. All paths are relative to `root`.

@@ -131,3 +131,21 @@ pub(crate) fn no_source_text_adds_a_file_that_it_does_not_name() {
         );
     }
 }
+
+#[test]
+fn a_mirror_removes_the_folders_that_it_empties() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let paths = ["projects/README.md", "projects/old/Cargo.toml", "projects/old/src/lib.rs"];
+    let mut files = labs::files::Files::from(paths.map(|path| (path.to_owned(), Vec::new())));
+    labs::files::mirror(&files, folder.path())?;
+
+    files.retain(|path, _| path == paths[0]);
+    labs::files::mirror(&files, folder.path())?;
+    assert!(folder.path().join(paths[0]).exists());
+    assert!(!folder.path().join("projects/old").exists());
+
+    files.clear();
+    labs::files::mirror(&files, folder.path())?;
+    assert_eq!(std::fs::read_dir(folder.path())?.count(), 0);
+    Ok(())
+}
