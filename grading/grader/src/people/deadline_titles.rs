@@ -38,7 +38,7 @@ enum Word {
     Hour,
     Late,
     Budget,
-    /// A word that may occur in a title, but says nothing by itself.
+    /// A word that is allowed in a title, but does not affect its meaning.
     Filler,
 }
 
