@@ -5,7 +5,7 @@
 //!
 //! One process of the external core hosts all servers of a test, so they could share state, which
 //! real servers cannot. Each run therefore ends with a [`Review`]: it replays some servers alone,
-//! each in a new process, and fails the run if they answer differently. The [`Sample`] decides how
+//! in other processes, and fails the run if they answer differently. The [`Sample`] decides how
 //! many servers are replayed.
 
 use crate::early_end::is_breach;
@@ -52,7 +52,7 @@ pub struct FinishedRun {
     pub needs_review: bool,
 }
 
-/// How many servers of passing runs are replayed. Each replay starts a process, which is slow.
+/// How many servers of passing runs are replayed. Replays are slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Sample {

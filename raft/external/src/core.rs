@@ -35,7 +35,7 @@ thread_local! {
     static PROCESS: RefCell<Option<Process>> = const { RefCell::new(None) };
 }
 
-/// Makes the process of a finished run available to the test's next run.
+/// Makes the process of a finished run available to the next run.
 pub(crate) fn release_process() {
     if let Some(process) = PROCESS.take() {
         process.return_to_pool();

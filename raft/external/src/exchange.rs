@@ -4,16 +4,15 @@
 //! A missing or invalid answer is a [`Breach`] of the protocol. It fails the run, with a report
 //! that quotes the line, the answer and the program's standard error.
 
+use crate::answers::{self, MAX_QUOTE_BYTES, Parsed};
 use crate::monitor::{Hang, MAX_ERROR_BYTES};
 use crate::process::{MAX_LINE_BYTES, NoAnswer, Process};
-use crate::wire::{Answer, Effect, Line, VERSION, line_type};
+use crate::wire::{Answer, Line, VERSION, line_type};
 use raft::core::Server;
 use scenario::Ending;
 use scenario::external::{self, Quote};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 
-/// A report quotes this much of a line.
-const MAX_QUOTE_BYTES: usize = 480;
 /// A report quotes this many bytes before a mistake that is further into the answer.
 const CONTEXT_BYTES: usize = 160;
 /// A report quotes this many lines from the start of standard error, and from its end.
@@ -28,8 +27,8 @@ pub(crate) struct Exchange {
     /// The line, without its `id`.
     pub(crate) line: String,
     /// The start of the answer.
-    pub(crate) answer: String,
-    /// A hash of the answer's effects, state and error, with which replays are compared.
+    pub(crate) answer: Arc<str>,
+    /// See [`Parsed::digest`].
     pub(crate) digest: u64,
 }
 
@@ -47,6 +46,11 @@ pub(crate) struct Breach {
 }
 
 impl Exchange {
+    /// Returns an exchange without a valid answer.
+    fn failed(line: &str, answer: &[u8]) -> Exchange {
+        Exchange { line: line.to_owned(), answer: answers::quote(answer), digest: 0 }
+    }
+
     /// Returns a breach that quotes this exchange.
     pub(crate) fn breach(&self, sentence: String, advice: &'static str) -> Breach {
         let quotes = vec![Quote::new("sent", excerpt(&self.line))];
@@ -150,42 +154,35 @@ pub(crate) fn ask(
     id: Option<u64>,
     line: String,
 ) -> Result<(Exchange, Answer), Breach> {
-    // Insert the ID as the first field of the JSON object.
-    let full_line = match id {
-        Some(id) => format!("{{\"id\":{id},{}\n", &line[1..]),
-        None => format!("{line}\n"),
-    };
     let mut bytes = Vec::with_capacity(512);
-    let result = process.exchange(&full_line, &mut bytes);
+    let result = process.exchange(&frame(id, &line), &mut bytes);
     let stderr = process.take_stderr();
 
-    // Keep a little more than a report quotes, so that `excerpt` can tell that there was more.
-    let start = &bytes[..bytes.len().min(MAX_QUOTE_BYTES + 4)];
-    let quote = String::from_utf8_lossy(start).trim_end().to_owned();
-    let mut exchange = Exchange { line, answer: quote, digest: 0 };
-
     let parsed = match result {
-        Ok(()) => {
-            serde_json::from_slice(&bytes).map_err(|error| malformed(&exchange, &bytes, error))
-        }
-        Err(reason) => Err(unanswered(&exchange, reason)),
+        Ok(()) => process.answers.parse(&bytes).map_err(|error| malformed(&line, &bytes, error)),
+        Err(reason) => Err(unanswered(&line, &bytes, reason)),
     };
-    let mut answer: Answer = parsed.map_err(|breach| with_stderr(breach, stderr.clone()))?;
+    let Parsed { mut answer, quote, digest } =
+        parsed.map_err(|breach| with_stderr(breach, stderr.clone()))?;
 
-    // Hash what the answer means, so that a replay can be compared with it.
-    sort_sends(&mut answer.effects);
-    let mut hasher = DefaultHasher::new();
-    (&answer.effects, &answer.state, &answer.error).hash(&mut hasher);
-    exchange.digest = hasher.finish();
     if !stderr.is_empty() {
         answer.printed = Some(answer.printed.unwrap_or_default() + &stderr);
     }
-    Ok((exchange, answer))
+    Ok((Exchange { line, answer: quote, digest }, answer))
+}
+
+/// Inserts the ID as the first field of a JSON object, and ends the line.
+fn frame(id: Option<u64>, line: &str) -> String {
+    match id {
+        Some(id) => ["{\"id\":", &id.to_string(), ",", &line[1..], "\n"].concat(),
+        None => format!("{line}\n"),
+    }
 }
 
 /// Reports an answer that cannot be parsed.
-fn malformed(exchange: &Exchange, bytes: &[u8], error: serde_json::Error) -> Breach {
-    let line_type = line_type(&exchange.line);
+fn malformed(line: &str, bytes: &[u8], error: serde_json::Error) -> Breach {
+    let exchange = Exchange::failed(line, bytes);
+    let line_type = line_type(line);
     if !bytes.trim_ascii_start().starts_with(b"{") {
         let what = if exchange.answer.is_empty() { "an empty line" } else { "other text" };
         let sentence = format!("The core printed {what} in place of its answer to `{line_type}`.");
@@ -208,8 +205,9 @@ fn malformed(exchange: &Exchange, bytes: &[u8], error: serde_json::Error) -> Bre
 }
 
 /// Reports a line that got no answer.
-fn unanswered(exchange: &Exchange, reason: NoAnswer) -> Breach {
-    let line_type = line_type(&exchange.line);
+fn unanswered(line: &str, bytes: &[u8], reason: NoAnswer) -> Breach {
+    let exchange = Exchange::failed(line, bytes);
+    let line_type = line_type(line);
     let (what, advice) = match reason {
         NoAnswer::Exited(status) => {
             let status = status.map_or_else(String::new, |status| format!(" ({status})"));
@@ -250,35 +248,6 @@ fn with_stderr(mut breach: Breach, stderr: String) -> Breach {
         breach = breach.quoting(if number == 0 { "stderr" } else { "" }, line.trim());
     }
     Breach { stderr, ..breach }
-}
-
-/// Orders the sends between two writes: the first one to each server, then the second, and so on.
-/// The order in which a program iterates over its peers then makes no difference.
-fn sort_sends(effects: &mut [Effect]) {
-    let is_write = |effect: &Effect| {
-        use Effect::{Compact, WriteLog, WriteSnapshot, WriteTerm};
-        matches!(effect, WriteTerm { .. } | WriteLog { .. } | WriteSnapshot { .. } | Compact { .. })
-    };
-    for effects in effects.split_mut(is_write) {
-        // Take the sends out, and number those to each server. A placeholder fills the gap.
-        let mut counts = [0_usize; 256];
-        let mut positions = Vec::new();
-        let mut sends = Vec::new();
-        for (position, effect) in effects.iter_mut().enumerate() {
-            if let Effect::Send { to, .. } = *effect {
-                counts[usize::from(to)] += 1;
-                positions.push(position);
-                let send = std::mem::replace(effect, Effect::Compact { upto: 0 });
-                sends.push((counts[usize::from(to)], to, send));
-            }
-        }
-
-        // Put them back into the same positions, in order.
-        sends.sort_by_key(|(count, to, _)| (*count, *to));
-        for (position, (_, _, send)) in positions.into_iter().zip(sends) {
-            effects[position] = send;
-        }
-    }
 }
 
 /// Shortens a text to about [`MAX_QUOTE_BYTES`].

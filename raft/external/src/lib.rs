@@ -3,7 +3,7 @@
 //!
 //! - `wire`: the lines, as types
 //! - `family`, `process`, `monitor`: starting the program, and stopping it if it does not answer
-//! - `exchange`: one line and its answer, and the report if that goes wrong
+//! - `exchange`, `answers`: one line and its answer, and the report if that goes wrong
 //! - `core`: a server in the program, which tests use like a core in Rust
 //! - `audit`: replays servers alone, to detect shared state and other nondeterminism
 //!
@@ -14,6 +14,7 @@
 //! Decision: the test program includes this crate only with the feature `raft-labs/external`. It
 //! depends on `raft`, so it would otherwise be compiled after every edit of a Rust student.
 
+mod answers;
 mod audit;
 mod core;
 mod exchange;

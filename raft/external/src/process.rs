@@ -1,9 +1,11 @@
 //! A running process of a student's Raft core in another language, which reads lines on standard
 //! input and answers on standard output. Starting one is slow, so a pool keeps processes between
-//! the runs of a test.
+//! runs.
 
+use crate::answers::AnswerCache;
 use crate::family::Family;
 use crate::monitor::{Hang, Watch};
+use scenario::external::{self, Sample};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
@@ -26,13 +28,14 @@ pub(crate) fn new_id() -> u64 {
 
 pub(crate) struct Process {
     pub(crate) id: u64,
-    /// The test that started the process. No other test uses it, so that the process cannot reveal
-    /// a secret test's inputs in a public test's report.
+    /// The test that started the process. In the grader, no other test uses it, so that the process
+    /// cannot reveal a secret test's inputs in a public test's report.
     test: Option<&'static str>,
     /// Whether the program supports the `copy` line, which duplicates a server.
     pub(crate) can_copy: bool,
     /// The IDs of dropped servers, for which a `stop` line has yet to be sent.
     pub(crate) unused_servers: Vec<u64>,
+    pub(crate) answers: AnswerCache,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
     /// Unlike a pipe, a file cannot fill up and block the program, and needs no thread to read it.
@@ -61,7 +64,7 @@ impl Process {
         let mut command = Command::new(program);
         command.args(arguments).current_dir(root);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(file.reopen()?);
-        command.env("PYTHONHASHSEED", "0").env_remove(scenario::external::SAMPLE_VAR);
+        command.env("PYTHONHASHSEED", "0").env_remove(external::SAMPLE_VAR);
 
         let mut family = Family::spawn(command)?;
         Ok(Process {
@@ -69,6 +72,7 @@ impl Process {
             test: scenario::running(),
             can_copy: false,
             unused_servers: Vec::new(),
+            answers: AnswerCache::default(),
             input: family.program.stdin.take().expect("it is piped"),
             output: BufReader::with_capacity(1 << 16, family.program.stdout.take().expect("piped")),
             stderr: file.reopen()?,
@@ -76,17 +80,20 @@ impl Process {
         })
     }
 
-    /// Takes a process of this thread's test from the pool.
+    /// Takes a process that this thread's test may use from the pool.
     pub(crate) fn from_pool() -> Option<Process> {
         let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
+        if external::sample() == Sample::Small {
+            return pool.pop();
+        }
         let position = pool.iter().position(|process| process.test == scenario::running())?;
         Some(pool.remove(position))
     }
 
     pub(crate) fn return_to_pool(self) {
-        let capacity = match scenario::external::sample() {
+        let capacity = match external::sample() {
             // The grader runs one test at a time, and a sandbox uses CPU time even while it waits.
-            scenario::external::Sample::Secret(_) => 1,
+            Sample::Secret(_) => 1,
             _ => std::thread::available_parallelism().map_or(1, usize::from) * 2,
         };
         let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);

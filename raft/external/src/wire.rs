@@ -43,7 +43,7 @@ pub(crate) enum Line {
 }
 
 /// A line from the program. Unknown fields are refused, or a misspelled one would count as absent.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a JSON object")]
 pub(crate) struct Answer {
     pub(crate) version: Option<u64>,
@@ -57,7 +57,7 @@ pub(crate) struct Answer {
     pub(crate) error: Option<Exception>,
 }
 
-#[derive(Deserialize, Hash)]
+#[derive(Clone, Deserialize, Hash)]
 #[serde(deny_unknown_fields, expecting = "an object with a message")]
 pub(crate) struct Exception {
     pub(crate) message: String,
@@ -66,7 +66,7 @@ pub(crate) struct Exception {
     pub(crate) not_implemented: bool,
 }
 
-#[derive(Deserialize, Hash)]
+#[derive(Clone, Deserialize, Hash)]
 #[serde(deny_unknown_fields, expecting = "an object with the server's state")]
 pub(crate) struct State {
     term: Term,
@@ -95,7 +95,7 @@ pub(crate) enum Timer {
     Quorum,
 }
 
-#[derive(Deserialize, Hash)]
+#[derive(Clone, Deserialize, Hash)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 #[serde(expecting = "an effect, which is an object with a `type`")]
 pub(crate) enum Effect {
@@ -149,7 +149,7 @@ pub(crate) enum Effect {
     },
 }
 
-#[derive(Serialize, Deserialize, Hash)]
+#[derive(Clone, Serialize, Deserialize, Hash)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 #[serde(expecting = "a request, which is an object with a `type`")]
 pub(crate) enum Request {
@@ -176,7 +176,7 @@ pub(crate) enum Request {
     },
 }
 
-#[derive(Serialize, Deserialize, Hash)]
+#[derive(Clone, Serialize, Deserialize, Hash)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct VoteArgs {
     term: Term,
@@ -185,7 +185,7 @@ pub(crate) struct VoteArgs {
     last_term: Term,
 }
 
-#[derive(Serialize, Deserialize, Hash)]
+#[derive(Clone, Serialize, Deserialize, Hash)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 #[serde(expecting = "a reply, which is an object with a `type`")]
 pub(crate) enum Reply {
@@ -206,21 +206,21 @@ pub(crate) enum Reply {
     },
 }
 
-#[derive(Serialize, Deserialize, Hash)]
+#[derive(Clone, Serialize, Deserialize, Hash)]
 #[serde(deny_unknown_fields, expecting = "an object with a term and an index")]
 pub(crate) struct Conflict {
     term: Option<Term>,
     index: Index,
 }
 
-#[derive(Serialize, Deserialize, Hash)]
+#[derive(Clone, Serialize, Deserialize, Hash)]
 #[serde(deny_unknown_fields, expecting = "an entry, which is an object with a term and a command")]
 pub(crate) struct Entry {
     term: Term,
     command: Option<Bytes>,
 }
 
-#[derive(Serialize, Deserialize, Hash)]
+#[derive(Clone, Serialize, Deserialize, Hash)]
 #[serde(deny_unknown_fields, expecting = "an object with an index, a term and data")]
 pub(crate) struct Snapshot {
     index: Index,
@@ -253,7 +253,7 @@ pub(crate) struct Saved {
 }
 
 /// Bytes, in base64.
-#[derive(Default, Hash)]
+#[derive(Clone, Default, Hash)]
 pub(crate) struct Bytes(pub(crate) Vec<u8>);
 
 impl Serialize for Bytes {
@@ -281,8 +281,8 @@ where
 
 /// Returns the `type` of one of the kit's lines.
 pub(crate) fn line_type(line: &str) -> &str {
-    let rest = line.split_once("\"type\":\"").map_or("", |(_, rest)| rest);
-    rest.split('"').next().unwrap_or_default()
+    // Only the ID can precede it, so it is the string after the first one that reads `type`.
+    line.split('"').skip_while(|text| *text != "type").nth(2).unwrap_or_default()
 }
 
 // ---- From the kit -------------------------------------------------------------------------------

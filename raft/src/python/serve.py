@@ -36,6 +36,7 @@ CONSTANT_FIELDS = {"config", "membership"}
 PLAIN_TYPES = {int, bool, str, type(None)}
 LOOP_CHECK_SECONDS = 0.2
 
+TIMERS = {timer.value: timer for timer in kit.Timer}
 TYPES = {
     kit.Vote: "vote",
     kit.PreVote: "pre_vote",
@@ -72,8 +73,14 @@ def read_entries(entries: list[Json]) -> list[kit.Entry]:
 def read_request(fields: Json) -> kit.Req:
     kind = fields.pop("type")
     if kind == "append":
-        fields["entries"] = read_entries(fields["entries"])
-        return kit.AppendArgs(**fields)
+        return kit.AppendArgs(
+            fields["term"],
+            fields["leader"],
+            fields["prev_index"],
+            fields["prev_term"],
+            fields["entries"] and read_entries(fields["entries"]),
+            fields["commit"],
+        )
     if kind == "install":
         fields["data"] = a2b_base64(fields["data"])
         return kit.InstallArgs(**fields)
@@ -104,11 +111,14 @@ def to_json(value: object) -> object:
     """Convert a value that the JSON encoder does not know."""
     kind = TYPES.get(type(value))
     if kind:
-        return {"type": kind, **vars(value)}
-    if isinstance(value, (kit.Entry, kit.Conflict, kit.Snap)):
-        return vars(value)
+        return {"type": kind, **value.__dict__}
+    # Most values are entries, so this saves a second call for each command.
+    if type(value) is kit.Entry and type(value.command) is bytes:
+        return {"term": value.term, "command": b2a_base64(value.command, newline=False).decode()}
     if isinstance(value, (bytes, bytearray)):
         return b2a_base64(value, newline=False).decode()
+    if isinstance(value, (kit.Entry, kit.Conflict, kit.Snap)):
+        return vars(value)
     if type(value) is kit.VoteArgs:
         raise TypeError("cannot send a plain VoteArgs; send a Vote or a PreVote")
     raise TypeError(f"an effect contains {value!r}, which is not a type that effects can have")
@@ -227,7 +237,7 @@ class Program:
         elif kind == "failed":
             dispatch.on_failed_call(core, line["peer"], read_request(line["request"]))
         elif kind == "timer":
-            dispatch.on_timer(core, kit.Timer(line["timer"]), out)
+            dispatch.on_timer(core, TIMERS[line["timer"]], out)
         elif kind == "written":
             hard = kit.Hard(line["term"], line["vote"])
             dispatch.on_written(core, kit.Durable(hard, line["last_index"], line["last_term"]), out)
