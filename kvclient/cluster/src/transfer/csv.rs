@@ -141,12 +141,13 @@ pub(crate) fn read<E>(
     }
 
     let mut rows = builder(delimiter).from_reader(text);
-    let header_rows = if header_columns.is_some() { 1 } else { 0 };
-    for row in rows.byte_records().skip(header_rows) {
+    for (index, row) in rows.byte_records().enumerate() {
+        // The reader stops after an error, so one in the header must be reported too.
         let row = row.map_err(|error| ReadError::Invalid(error.to_string()))?;
         let line = first_line - 1 + row.position().map_or(0, csv::Position::line);
+        let is_header = index == 0 && header_columns.is_some();
         // Spreadsheet exports can contain empty rows.
-        if used_columns(&row) == 0 {
+        if is_header || used_columns(&row) == 0 {
             continue;
         }
 
@@ -252,6 +253,7 @@ fn parse_header(row: &ByteRecord) -> Option<Columns> {
 fn find_delimiter(line: &[u8]) -> Result<u8, ColumnError> {
     let mut with_two_columns = Vec::new();
     let mut with_more_columns = None;
+    let mut with_empty_value = None;
     for delimiter in [b',', b';', b'\t'] {
         let row = parse_row(line, delimiter);
         if parse_header(&row).is_some() {
@@ -260,6 +262,7 @@ fn find_delimiter(line: &[u8]) -> Result<u8, ColumnError> {
         match used_columns(&row) {
             2 => with_two_columns.push(delimiter),
             3.. if with_more_columns.is_none() => with_more_columns = Some(delimiter),
+            1 if row.len() > 1 => with_empty_value = Some(delimiter),
             _ => {}
         }
     }
@@ -267,7 +270,7 @@ fn find_delimiter(line: &[u8]) -> Result<u8, ColumnError> {
     match with_two_columns[..] {
         [delimiter] => Ok(delimiter),
         // If there are more columns, parsing the row will return a better error.
-        [] => with_more_columns.ok_or(ColumnError::NoDelimiter),
+        [] => with_more_columns.or(with_empty_value).ok_or(ColumnError::NoDelimiter),
         _ => Err(ColumnError::AmbiguousDelimiter),
     }
 }

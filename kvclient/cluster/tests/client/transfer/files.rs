@@ -97,6 +97,14 @@ fn equivalent_formats_result_in_the_same_entries() {
 }
 
 #[test]
+fn the_first_value_may_be_empty() {
+    let expected = entries("key,value\na,\nb,2\n").expect("the file is valid");
+    for file in ["a,\nb,2\n", "a;\"\"\r\nb;2\r\n", "a\t\nb\t2\n"] {
+        assert_eq!(entries(file).as_ref(), Ok(&expected), "{file}");
+    }
+}
+
+#[test]
 fn invalid_files_are_rejected_with_the_line() {
     for (file, error) in [
         ("", "the file is empty"),
@@ -126,6 +134,8 @@ fn invalid_files_are_rejected_with_the_line() {
              a comma",
         ),
         ("a,1\ncolours, \"red, green\"\n", "line 2: unexpected space before a quote. Remove it"),
+        ("key,value, \"note\"\na,1\n", "line 1: unexpected space before a quote"),
+        ("\"key\" ,value\na,1\n", "line 1: unexpected text after the closing quote"),
         ("sep=,\na, 1\n", "line 2: the cell starts with a space. Remove the space, or quote"),
         (
             "a,1\nb,\"red\" wine\n",
