@@ -335,17 +335,21 @@ pub fn parse_cell(
         Some(offset) => TimeZone::fixed(offset),
         None => zone.clone(),
     };
-    let time = local.to_zoned_datetime(written_zone).map_err(|_| DateError::Invalid)?.timestamp();
+    let candidates = written_zone.to_ambiguous_timestamp(local);
+    let mut time = candidates.compatible().map_err(|_| DateError::Invalid)?;
 
-    // An abbreviation, or an offset next to a named zone, must be the zone's own at that time.
-    let time_in_zone = time.to_zoned_datetime(zone.clone());
-    if let Some(word) = fields.abbreviation
-        && !time_in_zone.strftime("%Z").to_string().eq_ignore_ascii_case(word)
-    {
-        return Err(DateError::UnknownWord(word.to_owned()));
+    // An abbreviation must be the zone's own at that time. When the clocks go back, it tells the
+    // two times apart.
+    if let Some(word) = fields.abbreviation {
+        let later = candidates.later().map_err(|_| DateError::Invalid)?;
+        time = [time, later]
+            .into_iter()
+            .find(|time| zone.to_offset_info(*time).abbreviation().eq_ignore_ascii_case(word))
+            .ok_or_else(|| DateError::UnknownWord(word.to_owned()))?;
     }
-    if fields.zone.is_some() && fields.offset.is_some_and(|offset| offset != time_in_zone.offset())
-    {
+
+    // So must an offset next to a named zone.
+    if fields.zone.is_some() && fields.offset.is_some_and(|offset| offset != zone.to_offset(time)) {
         return Err(DateError::Contradiction);
     }
     Ok(if has_zone { ParsedDate::Exact(time) } else { ParsedDate::Local(time) })
