@@ -149,6 +149,11 @@ pub(crate) fn the_latest_or_the_active_attempt_counts() {
     folders.add("user_assignment_settings.json", br#"{"active_version": 9}"#);
     assert_eq!(read(&folders).files[ELECTION], b"9");
 
+    let empty_active = Fixture::with_files(&[("1/election.rs", b"1"), ("2/report.txt", b"Done.")]);
+    empty_active.add("user_assignment_settings.json", br#"{"active_version": 2}"#);
+    assert_eq!(read(&empty_active).files[ELECTION], b"1");
+    assert_note(&read(&empty_active).notes, "Number 1, the only one with lab files");
+
     let [first, second] = [b"1", b"2"].map(|code| zip(&[(ELECTION, code)]));
     let archives = Fixture::with_files(&[("Attempt 1.zip", &first), ("attempt-2.zip", &second)]);
     assert_eq!(read(&archives).files[ELECTION], b"2");

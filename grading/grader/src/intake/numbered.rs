@@ -31,12 +31,15 @@ impl NumberedAttempts {
     /// Returns the attempt that counts. Returns `None` if there are fewer than two attempts, or if
     /// a lab file is outside all of them: the numbered folders are then only backups.
     pub(super) fn choose(&self) -> Option<ChosenAttempt> {
-        if self.found.len() < 2 || self.found.contains(&None) {
+        if self.found.contains(&None) {
             return None;
         }
 
         let latest = self.found.iter().flatten().copied().max()?;
+        let is_only = self.found.len() == 1;
         let (number, reason) = match self.active.filter(|active| *active > 0) {
+            Some(active) if is_only && active != latest => (latest, "the only one with lab files"),
+            _ if is_only => return None,
             Some(active) => (active, "the active one"),
             None => (latest, "the latest"),
         };
