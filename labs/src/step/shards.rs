@@ -44,21 +44,21 @@ pub(crate) fn build(workspace: &Workspace) -> Result<Binary, CliError> {
     })
 }
 
+fn write_script(path: &Path, steps: &[String]) -> anyhow::Result<()> {
+    let mut text = format!("{HEADER}\n");
+    for step in steps {
+        text += &format!("{step}\n");
+    }
+    std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
+}
+
 /// Plays the steps, prints what the last one did, and returns the verdict.
 fn play_and_print(
     program: &Binary,
     steps: &[String],
     script: &Path,
 ) -> Result<RunVerdict, CliError> {
-    let text: String = std::iter::once(HEADER)
-        .chain(steps.iter().map(String::as_str))
-        .map(|line| format!("{line}\n"))
-        .collect();
-    let file_error = |error: std::io::Error| {
-        CliError::failed(format!("cannot use {}: {error}", script.display()))
-    };
-    std::fs::write(script, text).map_err(file_error)?;
-
+    write_script(script, steps)?;
     let trace = script.with_extension("jsonl");
     let run = program.play(script, Some(&trace))?;
     if run.verdict != RunVerdict::Pass {
@@ -66,9 +66,10 @@ fn play_and_print(
         return Ok(run.verdict);
     }
 
-    let file = BufReader::new(std::fs::File::open(&trace).map_err(file_error)?);
+    let file =
+        std::fs::File::open(&trace).with_context(|| format!("cannot read {}", trace.display()))?;
     let (_, mut reader) =
-        Reader::open(file).map_err(|error| CliError::failed(error.to_string()))?;
+        Reader::open(BufReader::new(file)).map_err(|error| CliError::failed(error.to_string()))?;
     let records: Vec<Record> =
         std::iter::from_fn(|| reader.next_record()?.ok()).map(|(_, record)| record).collect();
     print_last_step(&records);
@@ -158,6 +159,7 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
                      end the session"
                 );
                 steps = previous_steps;
+                write_script(&script, &steps)?;
             }
         }
     }
