@@ -132,6 +132,17 @@ fn values_that_print_alike_are_equal() {
 }
 
 #[test]
+fn filters_add_up() {
+    let mut records = Vec::new();
+    for name in ["a", "b", "c"] {
+        push(&mut records, "s1", logged(name, "id", json!(1)), None);
+    }
+    let trace = Trace::new(&records, &SERVERS);
+    let rest = trace.filtered(|event| event.name != "a").filtered(|event| event.name != "c");
+    assert_eq!(Vec::from_iter(rest.events.iter().map(|event| &event.name)), ["b"]);
+}
+
+#[test]
 fn report_mentions_snapshot_of_server_that_lacks_an_event() {
     let rule = Box::leak(Box::new(Rule::named("", "").eventually_everywhere("a", "b")));
     for (installer, has_hint) in [("s1", false), ("s2", true)] {

@@ -181,6 +181,7 @@ impl<'a> Trace<'a> {
     #[must_use]
     pub fn filtered(&self, keep: impl FnMut(&Event) -> bool) -> Trace<'a> {
         let mut trace = Trace::new(self.records, self.servers);
+        trace.events.clone_from(&self.events);
         trace.events.retain(keep);
         trace
     }
