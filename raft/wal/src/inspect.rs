@@ -164,12 +164,16 @@ impl fmt::Display for Inspection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Identity { cluster, server } = &self.identity;
         writeln!(f, "server {server} of cluster {cluster}, started {} times", self.incarnation)?;
-        let vote = self.hard.vote.map_or("no vote".to_owned(), |vote| format!("vote for {vote}"));
-        writeln!(
-            f,
-            "term {}, {vote}, committed up to index {} or later",
-            self.hard.term, self.committed
-        )?;
+        // With a damaged log, the initial values only mean that the real ones are unknown.
+        if self.damage.is_none() || self.hard != Hard::default() {
+            let vote =
+                self.hard.vote.map_or("no vote".to_owned(), |vote| format!("vote for {vote}"));
+            writeln!(
+                f,
+                "term {}, {vote}, committed up to index {} or later",
+                self.hard.term, self.committed
+            )?;
+        }
 
         for SegmentInfo { file, batches, bytes, entries } in &self.segments {
             let entries = entries.map_or("no entries".to_owned(), |(first, last)| {

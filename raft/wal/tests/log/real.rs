@@ -264,7 +264,8 @@ fn inspecting_a_directory_changes_nothing() {
     let mut bytes = fs::read(&segment).expect("it exists");
     bytes[5000] ^= 1;
     fs::write(&segment, bytes).expect("the disk has space");
-    let damage = raft_wal::inspect(folder.path()).expect("it is a server's data directory").damage;
-    let damage = damage.expect("a bit has changed");
+    let inspection = raft_wal::inspect(folder.path()).expect("it is a server's data directory");
+    assert!(!inspection.to_string().contains("term 0"), "{inspection}");
+    let damage = inspection.damage.expect("a bit has changed");
     assert!(damage.contains("0000000001.segment, byte "), "{damage}");
 }
