@@ -91,7 +91,7 @@ pub fn mirror(files: &Files, directory: &Path) -> anyhow::Result<()> {
 
 /// Removes the empty folders between a deleted file and `root`. Cargo would take one in
 /// `labs/projects` for a crate without a manifest.
-fn remove_empty_parents(file: &Path, root: &Path) {
+pub(crate) fn remove_empty_parents(file: &Path, root: &Path) {
     for folder in file.ancestors().skip(1) {
         if folder == root || std::fs::remove_dir(folder).is_err() {
             break;

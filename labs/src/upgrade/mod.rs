@@ -180,24 +180,19 @@ fn write<'a>(
     for (path, text) in files {
         match text {
             Some(text) => files::write(&Files::from([(path.clone(), text.clone())]), root)?,
-            None => delete(&root.join(path))?,
+            None => delete(&root.join(path), root)?,
         }
     }
     Ok(())
 }
 
 /// Deletes a file if it exists, and the folders that are then empty.
-fn delete(path: &Path) -> anyhow::Result<()> {
+fn delete(path: &Path, root: &Path) -> anyhow::Result<()> {
     if let Err(error) = std::fs::remove_file(path)
         && error.kind() != std::io::ErrorKind::NotFound
     {
         bail!("cannot delete {}: {error}", path.display());
     }
-    // Stop at the first folder that is not empty, and so cannot be removed.
-    for folder in path.ancestors().skip(1) {
-        if std::fs::remove_dir(folder).is_err() {
-            break;
-        }
-    }
+    files::remove_empty_parents(path, root);
     Ok(())
 }

@@ -185,8 +185,8 @@ impl Core {
         // Each round has a fixed goal, because under load the log keeps growing (thesis §4.2.1).
         let is_behind = self.newcomers(&change).any(|server| self.matched(server) < change.goal);
         if !is_behind && !change.slow {
-            // A direct switch would let the old and the new majority each elect a leader, as
-            // Figure 10 shows (§6).
+            // As Figure 10 shows (§6), a direct switch would let the old and the new majority
+            // each elect a leader.
             let joint = self.membership.clone().joint(change.wanted.voters().iter().copied());
             let joint = joint.with_learners(change.wanted.learners().iter().copied());
             self.change = Some(change);

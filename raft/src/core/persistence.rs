@@ -1,5 +1,5 @@
-//! Lab 2C: persistence. Determines which writes must be durable before a message is sent (§5.6,
-//! Figure 2: "updated on stable storage before responding to RPCs").
+//! Lab 2C: persistence (§5.6). Determines which writes must be durable before a message is sent.
+//! Figure 2 requires state to be "updated on stable storage before responding to RPCs".
 //!
 //! Owns the ordering of writes among a step's effects, and recovery from disk after a restart.
 

@@ -410,25 +410,8 @@ fn scenario_table_is_consistent() -> anyhow::Result<()> {
 fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
     let folder = std::env::temp_dir().join(format!("raftlab-same-bytes-{}", std::process::id()));
     let names: Vec<&str> = crate::scenarios().iter().map(|scenario| scenario.name).collect();
-    let exe = std::env::current_exe()?;
-    std::fs::create_dir_all(&folder)?;
-    let socket = folder.join("cores");
-    let mut command = Command::new(&exe);
-    command.args(["--raftlab", "run"]);
-    let mut cores = None;
-    if cfg!(target_os = "linux") {
-        cores = Some(Command::new(&exe).args(["--raftlab", "cores"]).arg(&socket).spawn()?);
-        command.arg("--cores").arg(&socket);
-    }
-    command
-        .args(["--seed", "7", "--jobs", "2", "--names", &names.join(","), "--trace-dir"])
-        .arg(&folder);
-    let status = command.output()?;
-    if let Some(cores) = &mut cores {
-        let _ = cores.kill();
-        let _ = cores.wait();
-    }
-    ensure!(status.status.success(), "{}", String::from_utf8_lossy(&status.stderr));
+    record_in_another_process(&names, &folder)?;
+
     let mut compared_count = 0;
     for scenario in crate::scenarios() {
         let seed = if scenario.seeded { 7 } else { 0 };
@@ -448,8 +431,35 @@ fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
         );
         compared_count += 1;
     }
+
     std::fs::remove_dir_all(&folder)?;
     ensure!(compared_count == names.len() && compared_count > 0, "no traces were compared");
+    Ok(())
+}
+
+/// Writes the traces of these scenarios with seed 7 to `folder`. On Linux, each core has a process
+/// of its own too.
+fn record_in_another_process(names: &[&str], folder: &std::path::Path) -> anyhow::Result<()> {
+    let exe = std::env::current_exe()?;
+    std::fs::create_dir_all(folder)?;
+    let socket = folder.join("cores");
+    let mut command = Command::new(&exe);
+    command.args(["--raftlab", "run"]);
+    let mut cores = None;
+    if cfg!(target_os = "linux") {
+        cores = Some(Command::new(&exe).args(["--raftlab", "cores"]).arg(&socket).spawn()?);
+        command.arg("--cores").arg(&socket);
+    }
+
+    command
+        .args(["--seed", "7", "--jobs", "2", "--names", &names.join(","), "--trace-dir"])
+        .arg(folder);
+    let status = command.output()?;
+    if let Some(cores) = &mut cores {
+        let _ = cores.kill();
+        let _ = cores.wait();
+    }
+    ensure!(status.status.success(), "{}", String::from_utf8_lossy(&status.stderr));
     Ok(())
 }
 
