@@ -145,8 +145,10 @@ fn expected(explanation: &Explanation) -> String {
         explanation.could_find.iter().map(|value| format!("{value:?}")).collect();
     match possible_values.as_slice() {
         [] => "There should be an order of all operations that explains every result.".to_owned(),
-        [value] => format!("The operation should have observed {value}."),
-        values => format!("The operation should have observed {}.", join_or(values)),
+        // Writes that the proof does not need are left out, and may allow other values.
+        values => {
+            format!("Given only the operations shown, it should have observed {}.", join_or(values))
+        }
     }
 }
 
