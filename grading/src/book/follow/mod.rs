@@ -32,6 +32,8 @@ const EXTENSION_GUIDE: &str = "labs/book/instructors/extend.md";
 const STARTER_README: &str = "labs/starter/src/added/README.md";
 /// The only chapter that students read before they have written any code.
 const FIRST_CHAPTER: &str = "labs/book/src/start.md";
+/// The chapter that only a Python starter has.
+const PYTHON_CHAPTER: &str = "labs/book/src/python.md";
 
 pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result<()> {
     let pages = selected_pages(&course.files, arguments)?;
@@ -265,20 +267,31 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Carries out a page's steps. Students' pages work in a starter, and others in the checkout.
+    /// Prepares and enters the folder that a page's readers work in, and returns it. That is a
+    /// starter for students, and the checkout for others.
+    fn enter_folder(&self, page: &str, terminal: &mut Terminal) -> anyhow::Result<PathBuf> {
+        if !page.starts_with(STUDENTS_DIR) {
+            return Ok(self.checkout.clone());
+        }
+        if page == PYTHON_CHAPTER {
+            terminal
+                .run("cargo labs starter --style python --out ../python && cd ../python", None)?;
+            return Ok(self.home.join("python"));
+        }
+
+        let command = "[ -d ../student ] || cargo labs starter --out ../student && cd ../student";
+        terminal.run(command, None)?;
+        let starter = self.home.join("student");
+        if page != FIRST_CHAPTER {
+            self.solve(&starter)?;
+        }
+        Ok(starter)
+    }
+
+    /// Carries out a page's steps.
     fn follow(&self, path: &str) -> anyhow::Result<()> {
         let mut terminal = self.open_terminal()?;
-        let is_for_students = path.starts_with(STUDENTS_DIR);
-        let root = if is_for_students { self.home.join("student") } else { self.checkout.clone() };
-        if is_for_students {
-            terminal.run(
-                "[ -d ../student ] || cargo labs starter --out ../student && cd ../student",
-                None,
-            )?;
-            if path != FIRST_CHAPTER {
-                self.solve(&root)?;
-            }
-        }
+        let root = self.enter_folder(path, &mut terminal)?;
 
         for (line, step) in page::steps(text(&self.course.files, path)?).context(path.to_owned())? {
             let location = format!("{path}:{line}");
