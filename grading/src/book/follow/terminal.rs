@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 /// Commands that run until the reader stops them, and what each prints when it is ready.
 const SERVERS: [(&str, &str); 4] = [
     ("kvserver dev", "Ready. Try"),
-    ("kvserver-lesson run", "is listening"),
+    ("kvserver-lesson -- run", "is listening"),
     ("labs step", "http://"),
     (" --page", "http://"),
 ];
