@@ -241,10 +241,13 @@ pub fn anchor(file: &Path) -> io::Result<Anchor> {
 
 /// Returns the current year, for [`make`] and [`renew`].
 pub fn current_year() -> i32 {
-    /// Seconds in an average year.
-    const SECONDS_PER_YEAR: u64 = 31_556_952;
-    let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    1970 + i32::try_from(unix_time / SECONDS_PER_YEAR).unwrap_or_default()
+    year_of(SystemTime::now())
+}
+
+/// Returns the calendar year of a time, in UTC.
+pub fn year_of(time: SystemTime) -> i32 {
+    let unix_time = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    (rcgen::date_time_ymd(1970, 1, 1) + unix_time).year()
 }
 
 fn write_new_key(path: &Path, pem: &str) -> io::Result<()> {

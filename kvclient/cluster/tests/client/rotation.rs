@@ -2,11 +2,12 @@
 //! replaced.
 
 use crate::tls::{handshake, holder, load_tls};
-use kv_cluster::certificates::{current_year, keep_current, make, renew, renew_authority};
+use kv_cluster::certificates::{current_year, keep_current, make, renew, renew_authority, year_of};
 use kv_cluster::tls::rotation::{IssuerFiles, Step};
 use kv_cluster::tls::{ANY_SERVER, Authority, RELOAD_TIME, Trust};
 use std::fs;
 use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 use tempfile::TempDir;
 use tokio::io::duplex;
 use tokio::time::timeout;
@@ -52,6 +53,14 @@ fn certificates_are_renewed_every_year_and_for_new_names() {
     // Other servers renew their copy of the authority on another day.
     fs::write(path.join("ca.pem"), old_authority).expect("the file is writable");
     assert!(load_tls(path, "s1").is_valid());
+}
+
+#[test]
+fn a_year_begins_at_midnight() {
+    for (year, first_second) in [(2024, 1_704_067_200), (2027, 1_798_761_600)] {
+        let start = UNIX_EPOCH + Duration::from_secs(first_second);
+        assert_eq!((year_of(start - Duration::from_secs(1)), year_of(start)), (year - 1, year));
+    }
 }
 
 #[test]
