@@ -103,7 +103,8 @@ impl PrivacyCheck {
 fn is_copy_of_starter_file(path: &str, bytes: &[u8], starter: &Files) -> bool {
     let suffixes = path.match_indices('/').map(|(index, _)| &path[index + 1..]);
     for suffix in suffixes.chain([path]) {
-        if suffix == labs::upgrade::kit_record::PATH {
+        // These are generated for each starter.
+        if [labs::upgrade::kit_record::PATH, labs::syllabus::PATH].contains(&suffix) {
             return true;
         }
         if let Some(original) = starter.get(suffix)
