@@ -2,7 +2,7 @@
 //! all servers of a test, so they could share memory, which real servers cannot.
 //!
 //! An *incarnation* is one server from a start to a crash. The audit sends the lines that an
-//! incarnation received to a new process, and compares the answers with those in the run. They
+//! incarnation received to another process, and compares the answers with those in the run. They
 //! differ if the core keeps anything outside the server, or reads a clock.
 //!
 //! After a failed run, the last incarnations are replayed, so that the report does not blame Raft

@@ -178,7 +178,7 @@ def describe_error(error: BaseException) -> Json:
 
 
 class Program:
-    """Holds the servers of a test, by ID."""
+    """Holds the servers of all runs, by ID."""
 
     def __init__(self) -> None:
         self.cores: dict[int, Raft] = {}
