@@ -156,6 +156,31 @@ pub(crate) fn urls_are_only_text() {
     assert!(clone(&course, &[], 2).contains("names no repositories"));
 }
 
+#[cfg(target_os = "linux")]
+pub(crate) fn git_does_not_outlive_the_grader() {
+    use nix::sys::signal::{Signal, kill};
+    use nix::unistd::Pid;
+    use std::process::Command;
+    use std::time::Duration;
+
+    // With HTTP, a child of git holds the connection.
+    for (scheme, signal) in [("git", Signal::SIGTERM), ("http", Signal::SIGKILL)] {
+        let server = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = server.local_addr().expect("a port");
+        let course = course(&[]);
+        course.add("class/class.csv", format!("id,url\nana,{scheme}://{address}/ana\n").as_bytes());
+        let mut grader = Command::new(testkit::built_program("grade"));
+        let mut grader = grader.arg("clone").current_dir(course.path()).spawn().expect("it starts");
+
+        let (mut connection, _) = server.accept().expect("git connects");
+        kill(Pid::from_raw(grader.id() as i32), signal).expect("the grader is running");
+        grader.wait().expect("the grader exits");
+
+        connection.set_read_timeout(Some(Duration::from_secs(30))).expect("it is not zero");
+        connection.read_to_end(&mut Vec::new()).expect("git closes the connection");
+    }
+}
+
 pub(crate) fn a_server_that_wants_a_password_or_hangs_is_listed() {
     let [locked, silent] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
     let [first, second] = [&locked, &silent].map(|server| server.local_addr().expect("a port"));

@@ -43,5 +43,7 @@ fn main() -> std::process::ExitCode {
         repository::git_does_not_wait_for_a_pipe,
         repository_formats::a_failing_git_is_quoted_and_costs_no_points
     ]);
+    #[cfg(target_os = "linux")]
+    tests.extend(testkit::tests![clone::git_does_not_outlive_the_grader]);
     testkit::run(tests)
 }

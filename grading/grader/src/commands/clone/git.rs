@@ -28,6 +28,10 @@ const ENVIRONMENT: [(&str, &str); 6] = [
     ("SSH_ASKPASS", "false"),
     ("SSH_ASKPASS_REQUIRE", "force"),
 ];
+/// The commands that wait for a server. The others end by themselves, and a checkout that is
+/// stopped halfway would look like an edit.
+#[cfg(target_os = "linux")]
+const REMOTE_COMMANDS: [&str; 3] = ["clone", "fetch", "ls-remote"];
 /// Maximum size of git's error message. A server can add any text to it.
 const MAX_MESSAGE_BYTES: u64 = 1024;
 
@@ -51,6 +55,9 @@ impl Git {
         command.stdout(output.try_clone()?).stderr(errors.try_clone()?);
 
         let child = command.spawn().context("cannot start git")?;
+        #[cfg(target_os = "linux")]
+        let _guard =
+            if REMOTE_COMMANDS.contains(&arguments[0]) { Guard::spawn(&child).ok() } else { None };
         let status = self.wait(child)?;
         if status.success() {
             return Ok(read(&mut output, u64::MAX)?.trim_end().to_owned());
@@ -102,6 +109,31 @@ impl Git {
         let _ = child.kill();
         let _ = child.wait();
         bail!("git timed out after {} s. Try again, or raise --timeout", self.timeout.as_secs())
+    }
+}
+
+/// A shell that ends git's process group if the grader exits first. Ctrl-C does not reach that group.
+#[cfg(target_os = "linux")]
+struct Guard(Child);
+
+#[cfg(target_os = "linux")]
+impl Guard {
+    fn spawn(git: &Child) -> std::io::Result<Guard> {
+        use std::os::unix::process::CommandExt;
+
+        // `read` returns when the grader's end of the pipe closes, however the grader exits.
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", "read line; kill -s TERM 0"]).process_group(git.id() as i32);
+        Ok(Guard(shell.stdin(Stdio::piped()).spawn()?))
+    }
+}
+
+#[cfg(target_os = "linux")]
+impl Drop for Guard {
+    fn drop(&mut self) {
+        // Spare the rest of the group, which may include git's credential cache.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
