@@ -54,10 +54,13 @@ impl Git {
         let mut command = self.command(arguments);
         command.stdout(output.try_clone()?).stderr(errors.try_clone()?);
 
-        let child = command.spawn().context("cannot start git")?;
         #[cfg(target_os = "linux")]
-        let _guard =
-            if REMOTE_COMMANDS.contains(&arguments[0]) { Guard::spawn(&child).ok() } else { None };
+        let _guard = if REMOTE_COMMANDS.contains(&arguments[0]) {
+            Some(Guard::spawn(&mut command).context("cannot start /bin/sh")?)
+        } else {
+            None
+        };
+        let child = command.spawn().context("cannot start git")?;
         let status = self.wait(child)?;
         if status.success() {
             return Ok(read(&mut output, u64::MAX)?.trim_end().to_owned());
@@ -103,7 +106,10 @@ impl Git {
         #[cfg(target_os = "linux")]
         {
             use nix::sys::signal::{Signal, killpg};
-            let _ = killpg(nix::unistd::Pid::from_raw(child.id() as i32), Signal::SIGTERM);
+            use nix::unistd::{Pid, getpgid};
+            if let Ok(group) = getpgid(Some(Pid::from_raw(child.id() as i32))) {
+                let _ = killpg(group, Signal::SIGTERM);
+            }
             std::thread::sleep(Duration::from_millis(200));
         }
         let _ = child.kill();
@@ -118,13 +124,16 @@ struct Guard(Child);
 
 #[cfg(target_os = "linux")]
 impl Guard {
-    fn spawn(git: &Child) -> std::io::Result<Guard> {
+    /// Starts the shell, and sets `git` to start in its group, so that git is never unguarded.
+    fn spawn(git: &mut Command) -> std::io::Result<Guard> {
         use std::os::unix::process::CommandExt;
 
         // `read` returns when the grader's end of the pipe closes, however the grader exits.
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", "read line; kill -s TERM 0"]).process_group(git.id() as i32);
-        Ok(Guard(shell.stdin(Stdio::piped()).spawn()?))
+        shell.args(["-c", "read line; kill -s TERM 0"]).process_group(0);
+        let shell = shell.stdin(Stdio::piped()).spawn()?;
+        git.process_group(shell.id() as i32);
+        Ok(Guard(shell))
     }
 }
 
