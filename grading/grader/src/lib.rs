@@ -1,14 +1,18 @@
 //! Grades a class: reads untrusted submissions, runs them in a sandbox, and explains each grade.
 //!
-//! Modules, in processing order:
-//! - `cli` parses the command line, and `commands` executes it
-//! - `intake` finds submissions and extracts the students' files; `people` reads the class list,
-//!   the rubric and the adjustments
-//! - `runner` builds and tests each submission; `sandbox` isolates compilers and students' programs
-//! - `grades` turns the results into grades; `page` shows them as web pages
+//! A module imports only those before it in this list, and no files import each other:
+//! - `text`, `say`, `html`, `naming` and `disk` are small helpers
+//! - `intake` finds submissions and extracts the students' files
+//! - `people` reads the class list, the times and the adjustments
+//! - `grades` decides which versions can count and what they earn, and stores the results
+//! - `sandbox` isolates compilers and students' programs, and `runner` builds and tests versions
+//! - `page` renders grades as web pages, and `report` writes them to the grades folder
 //! - `delivery` exports the grades and the grader to course platforms
-//! - `interview` and `exam` ask students about their own code; `selftest` grades hostile
-//!   submissions
+//! - `cli` parses the command line
+//! - `planted_bugs` has the bugs of the example class
+//! - `commands` executes the commands that grade a class
+//! - `interview` and `exam` ask students about their own code
+//! - `selftest` grades hostile submissions
 //!
 //! Invariants: in a final run, and always in labs 2 and 4, the process that judges a submission
 //! contains no student code. Code that could access the results is held for review. If the kit or
@@ -31,8 +35,10 @@ mod naming;
 pub mod page;
 pub mod people;
 mod planted_bugs;
+pub mod report;
 pub mod runner;
 pub mod sandbox;
 pub mod selftest;
+pub mod text;
 
 use starter::course::dates;

@@ -49,7 +49,7 @@ fn main() -> ExitCode {
 
 fn finish(result: Result<ExitCode, CliError>) -> ExitCode {
     result.unwrap_or_else(|error| {
-        eprintln!("error: {}", delivery::text::sanitize(&error.to_string()));
+        eprintln!("error: {}", grader::text::sanitize(&error.to_string()));
         error.exit_code()
     })
 }

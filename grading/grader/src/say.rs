@@ -10,17 +10,28 @@ use std::time::Duration;
 
 /// Like `println!`, but replaces terminal control characters.
 macro_rules! say {
-    ($($all:tt)*) => { println!("{}", $crate::delivery::text::sanitize(&format!($($all)*))) };
+    ($($all:tt)*) => { println!("{}", $crate::text::sanitize(&format!($($all)*))) };
 }
 
 /// Prints a note for the instructor to standard error.
 macro_rules! note {
-    ($($all:tt)*) => { eprintln!("note: {}", $crate::delivery::text::single_line(&format!($($all)*))) };
+    ($($all:tt)*) => { eprintln!("note: {}", $crate::text::single_line(&format!($($all)*))) };
 }
 
 /// Prints a line of progress to standard error.
 macro_rules! progress {
-    ($($all:tt)*) => { eprintln!("{}", $crate::delivery::text::single_line(&format!($($all)*))) };
+    ($($all:tt)*) => { eprintln!("{}", $crate::text::single_line(&format!($($all)*))) };
+}
+
+/// Joins names with commas. Of a long list, it gives the number and the first few:
+/// `600 students (ada, bob, …)`. `plural` says what they are.
+pub(crate) fn some_of(names: &[impl AsRef<str>], plural: &str) -> String {
+    const MAX_NAMES: usize = 10;
+    let first: Vec<&str> = names.iter().take(MAX_NAMES).map(AsRef::as_ref).collect();
+    if names.len() <= MAX_NAMES {
+        return first.join(", ");
+    }
+    format!("{} {plural} ({}, …)", names.len(), first.join(", "))
 }
 
 /// Without a terminal, a progress bar is invisible. This prints its state as lines instead, for as

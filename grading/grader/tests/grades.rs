@@ -16,7 +16,7 @@ use grader::people::{MatchedClass, MatchedStudent, Person, Rubric};
 use grader::runner::original_tests::OriginalTests;
 use grader::runner::session::Work;
 use grader::{
-    commands::class, commands::diff, commands::example, commands::show, grades::summary,
+    commands::class, commands::diff, commands::example, grades::lookup, report::summary,
     runner::seeds,
 };
 use labs::student_files::OWN_CORE;
@@ -295,7 +295,7 @@ fn pages_omit_parts_that_are_not_published() {
 fn student_name_takes_precedence_over_group_submission() {
     let (_folder, store) = store(&[student("bob", [Status::Passed; 2], "")]);
     save_members(&store, &[member("alice", "bob"), member("bob", "bob")]);
-    let id = show::row(&store, "Bob").expect("bob is in the grades").member.id;
+    let id = lookup::row(&store, "Bob").expect("bob is in the grades").member.id;
     assert_eq!(id, "bob");
     adjust(&store, &id, "lab2a", 5.0, "a talk");
     let rows = load_grades(&store).rows;

@@ -6,10 +6,12 @@ use crate::support::{
     adjust, lab2a, member, plain_checkout, run_grade, save_members, save_rubric, temp_dir,
     write_file, write_grades,
 };
+use grader::commands::diff;
 use grader::grades::gradebook::{Gradebook, Member};
+use grader::grades::lookup;
 use grader::grades::record::{Status, Student};
 use grader::people::Rubric;
-use grader::{commands::diff, commands::show, grades::summary};
+use grader::report::summary;
 use std::collections::BTreeMap;
 
 /// Creates a team of two whose submission ID is the first member's login.
@@ -99,8 +101,8 @@ fn a_late_submission_without_a_penalty_is_not_a_change() {
 fn adjustments_are_visible_only_to_their_owner() {
     let (folder, store) = team();
     // Zoe's login is also the ID of the team's submission.
-    assert_eq!(show::rows(&store, "zoe").expect("the student is in the grades").len(), 1);
-    assert_eq!(show::rows(&store, "team 1").expect("the group is in the grades").len(), 2);
+    assert_eq!(lookup::rows(&store, "zoe").expect("the student is in the grades").len(), 1);
+    assert_eq!(lookup::rows(&store, "team 1").expect("the group is in the grades").len(), 2);
     adjust(&store, "zoe", "lab2a", -2.0, "missed the talk");
     adjust(&store, "nobody", "lab2a", -2.0, "a slip");
     adjust(&store, "0042", "lab22a", 3.0, "another slip");

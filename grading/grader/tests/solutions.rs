@@ -10,7 +10,6 @@ use grader::grades::attempts::Attempt;
 use grader::grades::member::Timing;
 use grader::grades::record::Status::{self, Failed, Passed};
 use grader::grades::record::Student;
-use grader::grades::released::Releases;
 use grader::grades::run_state::RunState;
 use grader::grades::store::Store;
 use grader::intake::{SubmissionTime, TimeSource};
@@ -67,7 +66,7 @@ fn grade(store: &Store, words: &str) -> String {
 
 /// Returns Ana's points and flags after a run.
 fn finish_run(store: &Store) -> (f64, String) {
-    Releases::compare(store, &kit()).expect("the folder is writable");
+    kit().compare_with_releases(store).expect("the folder is writable");
     let row = write_grades(store).rows.remove(0);
     (row.points("").points, row.flag_messages().concat())
 }

@@ -8,10 +8,11 @@ use grader::cli::{Cli, Command};
 use grader::commands::{diff, settle};
 use grader::grades::decisions::{Decisions, Verdict};
 use grader::grades::gradebook::{Gradebook, Member, Row};
+use grader::grades::lookup;
 use grader::grades::record::Status;
 use grader::intake::{Concern, Flag};
 use grader::people::Rubric;
-use grader::{commands::show, grades::summary};
+use grader::report::summary;
 
 /// Parses a command that works on the grades in this folder.
 fn parse_command(folder: &tempfile::TempDir, words: &[&str]) -> Command {
@@ -37,7 +38,7 @@ fn commands_find_students_by_name_and_whole_groups() {
     ];
     save_members(&store, &members);
     let find_ids = |name: &str| {
-        show::rows(&store, name)
+        lookup::rows(&store, name)
             .map(|rows| Vec::from_iter(rows.into_iter().map(|row| row.member.id)).join(" "))
     };
     for (name, ids) in [

@@ -3,8 +3,8 @@
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{PartResult, Student};
 use grader::grades::store::Store;
-use grader::grades::summary;
 use grader::people::{Adjustment, Adjustments, Rubric};
+use grader::report::summary;
 use grader::runner::kit::Kit;
 use scenario::line::Listed;
 use std::path::Path;

@@ -1,11 +1,12 @@
 //! `cargo grade adjust`: adds or deducts points, with a reason that the student can read.
 
 use crate::cli::AdjustArguments;
+use crate::grades::lookup;
 use crate::grades::record::{Points, format_points, lab};
 use crate::grades::store::Store;
 use crate::people::{self, Adjustment, Adjustments, AppendOutcome};
+use crate::report::summary;
 use crate::runner::kit::Kit;
-use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -21,7 +22,7 @@ pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     // A group name expands to all of its members.
     let ids: Vec<String> =
-        show::rows(&store, &arguments.student)?.into_iter().map(|row| row.member.id).collect();
+        lookup::rows(&store, &arguments.student)?.into_iter().map(|row| row.member.id).collect();
     let parts = parts_and_labs()?;
     let part = arguments.part.to_lowercase();
     let points = people::parse_points(&arguments.points).map_err(CliError::usage)?;

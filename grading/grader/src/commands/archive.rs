@@ -7,17 +7,18 @@
 
 use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
-use crate::commands::{class, diff, staleness};
+use crate::commands::{class, diff};
 use crate::grades::gradebook::{Gradebook, PEOPLE_FILE, RUBRIC_FILE, Row};
 use crate::grades::ledger::Ledger;
 use crate::grades::record::is_selected;
 use crate::grades::released::Releases;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::grades::summary;
 use crate::grades::{choices, decisions};
 use crate::naming;
 use crate::people::{self, Rubric};
+use crate::report::staleness;
+use crate::report::summary;
 use crate::runner::session::Options;
 use anyhow::Context;
 use flate2::Compression;

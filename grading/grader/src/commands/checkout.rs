@@ -2,7 +2,9 @@
 //! on the student's machine.
 
 use crate::cli::CheckoutArguments;
+use crate::commands::locked;
 use crate::disk::ensure_empty;
+use crate::grades::lookup;
 use crate::grades::record::TestResult;
 use crate::grades::store::Store;
 use crate::runner::cargo_config::CargoConfig;
@@ -11,7 +13,6 @@ use crate::runner::prepared::KitArtifacts;
 use crate::runner::toolchain::Toolchain;
 use crate::runner::workshop::Workshop;
 use crate::sandbox::Sandbox;
-use crate::{commands::locked, commands::show};
 use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -27,7 +28,7 @@ use toml_edit::DocumentMut;
 /// Returns an error if the student is unknown or the folder is not empty.
 pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let student = show::student(&store, &arguments.student)?;
+    let student = lookup::student(&store, &arguments.student)?;
     let folder = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&student.id));
     ensure_empty(&folder, "Choose a different folder with --out, or delete it")?;
     let kit = Kit::discover()?;

@@ -5,18 +5,19 @@
 //! command grades it instead of the newest version. Without one, it dismisses the flags.
 
 use crate::cli::ChooseArguments;
+use crate::commands::diff;
 use crate::commands::regrade::Regrade;
-use crate::commands::{diff, show};
 use crate::dates::{self, ParsedDate};
 use crate::grades::choices::{Choice, Choices, ChosenVersion};
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
 use crate::grades::ledger::Ledger;
+use crate::grades::lookup;
 use crate::grades::record::Student;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::grades::summary;
 use crate::intake::{self, History, TimeSource};
 use crate::people::{Rubric, format_time};
+use crate::report::summary;
 use crate::runner::kit::Kit;
 use crate::runner::session::{Options, Work};
 use crate::runner::submission::SubmittedFiles;
@@ -30,7 +31,7 @@ use std::process::ExitCode;
 /// Returns an error if the student, the part or the commit is unknown, or the time is invalid.
 pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let row = show::row(&store, &arguments.student)?;
+    let row = lookup::row(&store, &arguments.student)?;
     let prefix = arguments.part.to_lowercase();
     let student = assigned_results(&store, &row, &prefix)?;
     let parts: Vec<String> =

@@ -8,10 +8,10 @@ use crate::cli::{PublishArguments, RerunArguments, RunArguments};
 use crate::commands::diff;
 use crate::commands::dry_run;
 use crate::commands::regrade::{self, Regrade};
-use crate::commands::staleness;
 use crate::delivery::machines;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::ledger::Ledger;
+use crate::grades::lookup;
 use crate::grades::record::Student;
 use crate::grades::record::is_selected;
 use crate::grades::released::Releases;
@@ -20,6 +20,8 @@ use crate::grades::store::{Store, hash};
 use crate::intake::{self, ClassContents, Concern, Flag, Submission};
 use crate::naming;
 use crate::people::{self, ClassList, MatchedClass, Rubric, Times};
+use crate::report::staleness;
+use crate::report::summary;
 use crate::runner::hidden;
 use crate::runner::kit::Kit;
 use crate::runner::original_tests::OriginalTests;
@@ -27,7 +29,6 @@ use crate::runner::prepared::KitArtifacts;
 use crate::runner::seeds::{self, SeedsByPart};
 use crate::runner::session::{Options, PreparedKit, Work};
 use crate::runner::workshop::CourseLimits;
-use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use scenario::last_result::SEEDS;
 use std::collections::BTreeMap;
@@ -151,7 +152,7 @@ impl Run<'_> {
         // Read the submissions. Only a dry run compares them with the released solutions here. A
         // real run compares every version once it is graded.
         let mut releases = Releases::load(&store)?;
-        releases.add(&kit, state.solved.as_deref());
+        releases.add(&kit.student_files, state.solved.as_deref());
         let mut compared_parts = Vec::new();
         if arguments.dry_run {
             compared_parts.extend(releases.parts().filter(|part| parts.contains(part)).cloned());
@@ -213,7 +214,7 @@ impl Run<'_> {
         // Grade the submissions, and then the earlier work that still counts instead of them.
         let work: Vec<Work> = submissions.into_iter().map(Work::New).collect();
         prepared_kit.grade(&store, seeds, &work)?;
-        Releases::compare(&store, &kit)?;
+        kit.compare_with_releases(&store)?;
         regrade::update_kept(&store, Options { parts: parts.clone(), ..options })?;
 
         RunState::finish(&store, &parts)?;
@@ -407,8 +408,8 @@ pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
     let mut students = BTreeMap::new();
     for name in &arguments.students {
         // Fail if the name is unknown or has no graded submission.
-        show::student(&store, name)?;
-        for id in show::row(&store, name)?.member.submissions() {
+        lookup::student(&store, name)?;
+        for id in lookup::row(&store, name)?.member.submissions() {
             if let Some(student) = store.student(id)? {
                 students.insert(id.clone(), student);
             }

@@ -4,11 +4,11 @@
 //! code 1.
 
 use crate::cli::DiffArguments;
-use crate::delivery::text;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::record::{PartResult, Points, Status, TestResult, format_points};
 use crate::grades::store::Store;
-use crate::grades::summary;
+use crate::report::summary;
+use crate::text;
 use labs::error::CliError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;

@@ -1,12 +1,12 @@
 //! `cargo grade run --dry-run`: lists who submitted what and when, without building or grading
 //! anything.
 
-use crate::delivery::text::single_line as one_line;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::member::{Member, Timing, with_unlisted};
 use crate::grades::record::lab;
 use crate::intake::{self, ClassContents, History, Platform, Submission};
 use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late, format_time};
+use crate::text::single_line as one_line;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use labs::files::Files;

@@ -15,4 +15,3 @@ pub mod regrade;
 pub mod release;
 pub mod settle;
 pub mod show;
-pub(crate) mod staleness;

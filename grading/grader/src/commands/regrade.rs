@@ -7,7 +7,7 @@ use crate::grades::record::{Seeds, Student};
 use crate::grades::row::Entry;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::grades::summary;
+use crate::report::summary;
 use crate::runner::kit::Kit;
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::session::{Options, PreparedKit, Work};

@@ -7,9 +7,9 @@ use crate::grades::ledger::Ledger;
 use crate::grades::released::Releases;
 use crate::grades::run_state::{Inputs, RunState};
 use crate::grades::store::Store;
-use crate::grades::summary;
 use crate::naming;
 use crate::people::{ClassList, Person, Rubric, add_days, format_time};
+use crate::report::summary;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
 use jiff::Timestamp;
@@ -40,7 +40,7 @@ pub fn main(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
     let last_released = if kit.student_files.parts[position].standalone {
         // No other lab builds on this part, so `state.solved` stays as it is.
         let mut releases = Releases::load(&store)?;
-        releases.add(&kit, Some(&requested));
+        releases.add(&kit.student_files, Some(&requested));
         releases.save(&store)?;
         requested
     } else {
@@ -54,7 +54,7 @@ pub fn main(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
         state.save(&store)?;
         last
     };
-    Releases::compare(&store, &kit)?;
+    kit.compare_with_releases(&store)?;
     say!(
         "Recorded in {} that the solutions up to {last_released} are released. Later commands use \
          this.",

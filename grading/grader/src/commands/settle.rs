@@ -7,18 +7,20 @@
 //! upload or class list would lower its points.
 
 use crate::cli::SettleArguments;
+use crate::commands::diff;
 use crate::commands::regrade::Regrade;
 use crate::grades::decisions::{Decision, Decisions, Verdict};
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, Row};
 use crate::grades::ledger::Ledger;
+use crate::grades::lookup;
 use crate::grades::record::Student;
 use crate::grades::record::is_selected;
 use crate::grades::released::Releases;
 use crate::grades::run_state::is_pending;
 use crate::grades::store::Store;
 use crate::intake::Concern;
+use crate::report::summary;
 use crate::runner::session::Options;
-use crate::{commands::diff, commands::show, grades::summary};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -30,7 +32,7 @@ use std::process::ExitCode;
 pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let rows = match &arguments.student {
-        Some(name) => show::rows(&store, name)?,
+        Some(name) => lookup::rows(&store, name)?,
         None => Gradebook::load(&store)?.rows,
     };
     let before = summary::load_previous(&store)?;

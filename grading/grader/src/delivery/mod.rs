@@ -11,7 +11,6 @@ pub mod machines;
 mod pages;
 pub mod platforms;
 pub mod shard;
-pub mod text;
 
 use labs::error::CliError;
 use std::process::ExitCode;

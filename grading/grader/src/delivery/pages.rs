@@ -9,11 +9,13 @@ use crate::delivery::bundle;
 use crate::delivery::cli::PagesArguments;
 use crate::disk::ensure_empty;
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::spreadsheet::escape_formula;
 use crate::grades::store::Store;
 use crate::intake::{self, Platform, Submission};
+use crate::page;
 use crate::people::{Adjustment, Index, Person};
-use crate::{grades::summary, page, runner::seeds};
+use crate::report::spreadsheet::escape_formula;
+use crate::report::{summary, visible};
+use crate::runner::seeds;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::collections::BTreeSet;
@@ -29,7 +31,7 @@ const INDEX_FILE: &str = "pages.csv";
 /// Returns an error if there is nothing to send or a file cannot be written.
 pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    crate::commands::staleness::check(&store, None)?;
+    crate::report::staleness::check(&store, None)?;
     // Regenerates the pages to reflect any decisions made since the last run.
     let gradebook = summary::write(&store)?;
     let pages = pages(&store, &gradebook)?;
@@ -41,7 +43,7 @@ pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
         Some(class) => {
             let contents = intake::find(class).map_err(CliError::usage)?;
             let path = arguments.out.as_deref().unwrap_or(Path::new("pages.zip"));
-            let feedback = Feedback { rows: summary::for_students(&store, &gradebook)?, pages };
+            let feedback = Feedback { rows: visible::for_students(&store, &gradebook)?, pages };
             write_upload_archive(&gradebook, &feedback, &contents.submissions, path)
         }
     }

@@ -6,8 +6,8 @@
 mod returned;
 
 use crate::cli::ExamArguments;
-use crate::commands::show;
 use crate::grades::gradebook::Row;
+use crate::grades::lookup;
 use crate::grades::store::Store;
 use crate::intake::CRATES_DIR;
 use crate::interview::{MAX_CHANGES, QuizGenerator, cache_key, student_seed, submitted_rows};
@@ -97,7 +97,7 @@ fn extra_minutes(
 ) -> Result<BTreeMap<String, u32>, CliError> {
     let mut extra_minutes = BTreeMap::new();
     for (name, minutes) in &arguments.extra {
-        for row in show::rows(store, name)? {
+        for row in lookup::rows(store, name)? {
             extra_minutes.insert(row.member.id, *minutes);
         }
     }
@@ -139,7 +139,8 @@ impl<'a> Exam<'a> {
             std::fs::create_dir_all(folder).map_err(|error| write_error(folder, &error))?;
         }
 
-        let is_released = store.released_parts(&generator.kit)?.iter().any(|name| name == part);
+        let is_released =
+            store.released_parts(&generator.kit.student_files)?.iter().any(|name| name == part);
         Ok(Exam { store, part, arguments, generator, out, solutions, is_released })
     }
 

@@ -8,12 +8,13 @@ use super::{ANSWER_FILE, solutions_folder};
 use crate::cli::{ExamArguments, RunArguments};
 use crate::commands::class;
 use crate::grades::gradebook::Gradebook;
+use crate::grades::lookup;
 use crate::grades::record::{Status, format_points};
 use crate::grades::store::Store;
 use crate::naming;
 use crate::people::{self, Adjustment, Adjustments};
+use crate::report::summary;
 use crate::runner::kit::Kit;
-use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -49,7 +50,7 @@ pub(super) fn main(
     say!("");
     for row in Gradebook::load(&Store::open(&grades)?)?.rows {
         let id = &row.member.id;
-        let student = match show::row(store, id) {
+        let student = match lookup::row(store, id) {
             Ok(course_row) => course_row.member.id,
             Err(error) => {
                 note!("{error}");

@@ -133,7 +133,7 @@ impl Gradebook {
     pub fn load(store: &Store) -> Result<Gradebook, CliError> {
         // Read the rules, the results and staff's decisions.
         let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
-        rubric.hidden = &rubric.hidden - &crate::runner::hidden::published(store)?;
+        rubric.hidden = &rubric.hidden - &store.published_tests()?;
         let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?;
         let students: BTreeMap<String, Student> =
             store.students()?.into_iter().map(|student| (student.id.clone(), student)).collect();

@@ -6,8 +6,7 @@
 //!    Copies of a published solution earn no points ([`released`]).
 //! 3. The rubric, late penalties and manual adjustments turn the results into grades
 //!    ([`gradebook`]).
-//! 4. The grades are written as tables and pages ([`summary`], `spreadsheet`), along with what
-//!    staff must still decide ([`questions`]).
+//! 4. Whatever is in doubt is left to staff ([`questions`]).
 
 pub mod attempts;
 pub mod choices;
@@ -16,13 +15,12 @@ pub mod gradebook;
 pub mod keep;
 pub mod late_days;
 pub mod ledger;
+pub mod lookup;
 pub mod member;
 pub mod questions;
 pub mod record;
 pub mod released;
 pub mod row;
 pub mod run_state;
-pub(crate) mod spreadsheet;
 pub mod store;
-pub mod summary;
 mod warnings;

@@ -14,9 +14,10 @@ use crate::grades::row::Row;
 use crate::grades::run_state::is_pending;
 use crate::grades::store::Store;
 use crate::intake::{Concern, Flag, TimeSource};
-use crate::runner::kit::Kit;
 use jiff::Timestamp;
 use labs::error::CliError;
+use labs::files::Files;
+use labs::student_files::StudentFiles;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -60,9 +61,10 @@ impl Releases {
 
     /// Records the solutions up to the part `last` as released now. Parts that are already recorded
     /// keep their time.
-    pub(crate) fn add(&mut self, kit: &Kit, last: Option<&str>) {
-        for part in kit.part_names().into_iter().filter(|part| kit.is_released(part, last)) {
-            self.0.entry(part).or_insert_with(|| Release::new(Timestamp::now()));
+    pub(crate) fn add(&mut self, course: &StudentFiles, last: Option<&str>) {
+        let Some(Ok(parts)) = last.map(|last| course.up_to(last)) else { return };
+        for part in parts {
+            self.0.entry(part.lab.clone()).or_insert_with(|| Release::new(Timestamp::now()));
         }
     }
 
@@ -76,9 +78,13 @@ impl Releases {
     ///
     /// # Errors
     /// Returns an error if the grades folder cannot be read or written.
-    pub fn compare(store: &Store, kit: &Kit) -> Result<(), CliError> {
+    pub fn compare(
+        store: &Store,
+        course: &StudentFiles,
+        is_solution: impl Fn(&str, &Files) -> bool,
+    ) -> Result<(), CliError> {
         let mut releases = Releases::load(store)?;
-        releases.add(kit, store.released()?.as_deref());
+        releases.add(course, store.released()?.as_deref());
         if releases.0.is_empty() {
             return Ok(());
         }
@@ -89,7 +95,7 @@ impl Releases {
                 if let Some(release) = releases.0.get_mut(part)
                     && !release.matches.contains_key(&result.files)
                 {
-                    let is_match = kit.is_solution(part, &store.load_files(&result.files)?);
+                    let is_match = is_solution(part, &store.load_files(&result.files)?);
                     release.matches.insert(result.files.clone(), is_match);
                 }
             }
@@ -187,9 +193,9 @@ impl Releases {
 
 impl Store {
     /// Returns the parts whose solution the course has released.
-    pub(crate) fn released_parts(&self, kit: &Kit) -> Result<Vec<String>, CliError> {
+    pub(crate) fn released_parts(&self, course: &StudentFiles) -> Result<Vec<String>, CliError> {
         let mut releases = Releases::load(self)?;
-        releases.add(kit, self.released()?.as_deref());
+        releases.add(course, self.released()?.as_deref());
         Ok(releases.parts().cloned().collect())
     }
 }

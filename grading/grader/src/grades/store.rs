@@ -20,8 +20,12 @@ use labs::error::CliError;
 use labs::files::{self, Files};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
+
+/// The file with the names of the hidden tests that have been published.
+pub(crate) const PUBLISHED_TESTS_FILE: &str = "published-tests.json";
 
 /// A class's grades folder.
 #[derive(Clone, Debug)]
@@ -199,6 +203,11 @@ impl Store {
         std::fs::create_dir_all(&folder).map_err(|error| write_error(&folder, &error))?;
         labs::files::mirror(files, &folder)?;
         Ok(hash)
+    }
+
+    /// Returns the hidden tests that have been published.
+    pub(crate) fn published_tests(&self) -> Result<BTreeSet<String>, CliError> {
+        Ok(self.read_json(PUBLISHED_TESTS_FILE)?.unwrap_or_default())
     }
 
     /// Reads a JSON file from this folder; `None` if it does not exist.

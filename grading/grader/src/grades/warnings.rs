@@ -28,7 +28,7 @@ impl Gradebook {
     fn names(&self, is_selected: impl Fn(&Row) -> bool) -> Option<String> {
         let rows = self.rows.iter().filter(|row| is_selected(row));
         let names: Vec<String> = rows.map(|row| one_line(&row.member.display_name())).collect();
-        if names.is_empty() { None } else { Some(names.join(", ")) }
+        if names.is_empty() { None } else { Some(crate::say::some_of(&names, "students")) }
     }
 
     /// Returns notes about why the grades are incomplete or stale, and for whom.

@@ -13,12 +13,14 @@ mod sheet;
 mod stored_questions;
 
 use crate::cli::InterviewArguments;
+use crate::commands::checkout;
+use crate::commands::locked;
 use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::lookup;
 use crate::grades::record::Status;
 use crate::grades::store::{Store, hash};
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
-use crate::{commands::checkout, commands::locked, commands::show};
 use anyhow::{Context, anyhow};
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -114,7 +116,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
         CliError::usage(format!("cannot create {}: {error}", arguments.out.display()))
     })?;
     let kit = Kit::discover()?;
-    let is_released = store.released_parts(&kit)?.contains(&part);
+    let is_released = store.released_parts(&kit.student_files)?.contains(&part);
 
     // Load the questions that an earlier run has generated from the same inputs.
     let version = questions_version(&kit)?;
@@ -192,7 +194,7 @@ pub(crate) fn submitted_rows(
         [] => Gradebook::load(store)?.rows,
         names => names
             .iter()
-            .map(|name| show::rows(store, name))
+            .map(|name| lookup::rows(store, name))
             .collect::<Result<Vec<_>, _>>()?
             .concat(),
     };

@@ -8,12 +8,12 @@ use super::deadline_titles::{Interpretation, Meaning, interpret, looks_relevant}
 use super::late::add_days;
 use super::{Person, Rubric, standing};
 use crate::dates::{self, ParsedDate};
-use crate::grades::record::lab;
 use anyhow::{Context, bail};
 use csv::StringRecord;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
+use labs::points::lab;
 
 /// More time for one student.
 #[derive(Clone, Debug, PartialEq)]

@@ -4,7 +4,7 @@
 //! hidden until it is published too.
 
 use crate::grades::record::is_selected;
-use crate::grades::store::Store;
+use crate::grades::store::{PUBLISHED_TESTS_FILE, Store};
 use crate::people::Rubric;
 use crate::runner::kit::Kit;
 use labs::error::CliError;
@@ -12,17 +12,8 @@ use starter::course::secret;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-const PUBLISHED_FILE: &str = "published-tests.json";
 /// The file for `cargo labs add-tests`.
 const SECRET_TESTS_FILE: &str = "secret-tests.json";
-
-/// Returns the hidden tests that have been published.
-///
-/// # Errors
-/// Returns an error if the record is damaged.
-pub fn published(store: &Store) -> Result<BTreeSet<String>, CliError> {
-    Ok(store.read_json(PUBLISHED_FILE)?.unwrap_or_default())
-}
 
 /// Publishes the hidden tests that have results in the parts with these prefixes, and returns
 /// them. `rubric` is that of the last run.
@@ -42,8 +33,8 @@ pub fn publish(
     }
     tests.retain(|test| rubric.hidden.contains(test) && !rubric.dropped.contains(test));
     if !tests.is_empty() {
-        let all: BTreeSet<String> = published(store)?.union(&tests).cloned().collect();
-        store.write_json(&store.path.join(PUBLISHED_FILE), &all)?;
+        let all: BTreeSet<String> = store.published_tests()?.union(&tests).cloned().collect();
+        store.write_json(&store.path.join(PUBLISHED_TESTS_FILE), &all)?;
     }
     Ok(tests)
 }
@@ -53,7 +44,7 @@ pub fn publish(
 /// # Errors
 /// Returns an error if the grades folder cannot be read or written.
 pub fn write_secret_tests(store: &Store, kit: &Kit) -> Result<Option<PathBuf>, CliError> {
-    let published = published(store)?;
+    let published = store.published_tests()?;
     let mut tests = kit.secret_tests.clone();
     tests.retain(|test| published.contains(&test.listed.name));
     if tests.is_empty() {

@@ -6,6 +6,8 @@
 //! and only the released solutions.
 
 use crate::grades::record::is_selected;
+use crate::grades::released::Releases;
+use crate::grades::store::Store;
 use crate::runner::python;
 use anyhow::Context;
 use labs::error::CliError;
@@ -245,6 +247,14 @@ impl Kit {
     pub fn is_released(&self, lab: &str, solved: Option<&str>) -> bool {
         let released = solved.and_then(|last| self.student_files.up_to(last).ok());
         released.is_some_and(|parts| parts.iter().any(|part| part.lab == lab))
+    }
+
+    /// Records which graded versions match a released solution.
+    ///
+    /// # Errors
+    /// Returns an error if the grades folder cannot be read or written.
+    pub fn compare_with_releases(&self, store: &Store) -> Result<(), CliError> {
+        Releases::compare(store, &self.student_files, |part, files| self.is_solution(part, files))
     }
 
     /// Returns whether a core in Python replaces the files of this part.

@@ -5,10 +5,10 @@ mod repository;
 
 use crate::cli::CloneArguments;
 use crate::commands::class::CLASS_LIST;
-use crate::delivery::text::single_line;
-use crate::grades::summary::file_name;
 use crate::naming;
 use crate::people::{ClassList, Person};
+use crate::report::summary::file_name;
+use crate::text::single_line;
 use anyhow::{Context, bail};
 use labs::error::CliError;
 use repository::Repository;

@@ -13,8 +13,8 @@ use crate::grades::record::{
     GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
 };
 use crate::grades::store::hash;
-use crate::grades::summary;
 use crate::intake::Submission;
+use crate::report::summary;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
 use crate::runner::seeds::SeedsByPart;

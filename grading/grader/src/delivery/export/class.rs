@@ -2,9 +2,9 @@
 //!
 //! In JUnit, an ungraded test is reported as `skipped`, which counts as neither passed nor failed.
 
-use crate::delivery::text::{escape_markdown, sanitize};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::record::{Status, TestResult, format_points, labs};
+use crate::text::{escape_markdown, sanitize};
 use labs::error::CliError;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 

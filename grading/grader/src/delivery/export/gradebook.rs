@@ -17,10 +17,10 @@
 use super::columns::{self, Column, ColumnAssignment, TOTAL};
 use super::matching::{Matches, match_people};
 use super::table::Table;
-use crate::delivery::text::sanitize;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::record::{format_points, lab};
 use crate::people::{ClassList, Index, Person};
+use crate::text::sanitize;
 use labs::error::CliError;
 use std::collections::{BTreeMap, BTreeSet};
 

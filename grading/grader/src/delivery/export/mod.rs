@@ -7,14 +7,14 @@ mod matching;
 pub mod similarity;
 pub mod table;
 
-use crate::commands::staleness;
 use crate::delivery::cli::{
     ClassArguments, Export, GradebookArguments, GradesArgument, SubmissionArguments,
 };
 use crate::delivery::platforms::{self, Format};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::store::Store;
-use crate::grades::summary;
+use crate::report::staleness;
+use crate::report::summary;
 use crate::runner::seeds;
 use gradebook::{FilledGradebook, Platform};
 use labs::error::CliError;

@@ -8,13 +8,13 @@
 //! The layouts follow the tools' help and documentation: JPlag and compare50 read one folder per
 //! student, Dolos one file. Moss is not offered because it does not support Rust.
 
-use crate::commands::staleness;
 use crate::delivery::cli::{SimilarityArguments, Tool};
 use crate::disk::ensure_empty;
 use crate::grades::gradebook::Gradebook;
-use crate::grades::spreadsheet::escape_formula;
 use crate::grades::store::{Store, hash};
-use crate::grades::summary;
+use crate::report::spreadsheet::escape_formula;
+use crate::report::staleness;
+use crate::report::summary;
 use crate::runner::kit::Kit;
 use anyhow::Context;
 use labs::error::CliError;
@@ -95,7 +95,7 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
 
 /// Returns the lab files that every student was given: the stubs and the released solutions.
 fn base_code(store: &Store, kit: &Kit) -> Result<Files, CliError> {
-    let released = store.released_parts(kit)?.join(",");
+    let released = store.released_parts(&kit.student_files)?.join(",");
     let solved = if released.is_empty() { None } else { Some(released.as_str()) };
     let mut base = starter::generate(&kit.root, &Handout { solved, ..Handout::default() })?;
     base.retain(|path, _| kit.reference.contains_key(path));

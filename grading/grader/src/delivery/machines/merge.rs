@@ -17,9 +17,9 @@ use crate::grades::record::Student;
 use crate::grades::released::Releases;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::grades::summary;
-use crate::grades::summary::report;
 use crate::people::Adjustments;
+use crate::report::summary;
+use crate::report::summary::report;
 use crate::runner::kit::Kit;
 use crate::runner::seeds::{self, ImportOutcome};
 use labs::error::CliError;
@@ -69,7 +69,7 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     // Look for copies of released solutions, which some machines may not have known about.
     let has_releases = out.released()?.is_some() || Releases::load(&out)?.parts().next().is_some();
     if has_releases && let Ok(kit) = Kit::discover() {
-        Releases::compare(&out, &kit)?;
+        kit.compare_with_releases(&out)?;
     }
     report(&out, &summary::write(&out)?);
     Ok(ExitCode::SUCCESS)

@@ -11,9 +11,9 @@
 //! Entering a zero or omitting the test would cost students points through no fault of their own.
 
 use super::{MAX_OUTPUT_CHARS, NOT_GRADED_MESSAGE, corrections, policy_lines};
-use crate::delivery::text::{sanitize, truncate};
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Status, TestResult, format_points};
+use crate::text::{sanitize, truncate};
 
 use serde::Serialize;
 use std::collections::BTreeSet;

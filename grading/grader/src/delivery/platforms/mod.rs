@@ -6,9 +6,9 @@
 pub(super) mod gradescope;
 pub(super) mod other_formats;
 
-use crate::delivery::text::single_line;
 use crate::grades::gradebook::Row;
 use crate::grades::record::TestResult;
+use crate::text::single_line;
 use labs::error::CliError;
 use std::collections::BTreeSet;
 

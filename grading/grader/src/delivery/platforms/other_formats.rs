@@ -1,9 +1,9 @@
 //! The simpler export formats: PrairieLearn, Autolab, Classroom 50 and CodeGrade.
 
 use super::{Correction, MAX_OUTPUT_CHARS, corrections, policy_lines, round};
-use crate::delivery::text::{sanitize, truncate};
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Points, Status, TestResult, format_points, labs};
+use crate::text::{sanitize, truncate};
 use jiff::Timestamp;
 use labs::error::CliError;
 use serde_json::{Value, json};

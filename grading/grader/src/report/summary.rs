@@ -2,14 +2,16 @@
 //! them as CSV.
 
 use crate::grades::gradebook::{Gradebook, Member, Row};
-use crate::grades::late_days::{self, LateDays};
+use crate::grades::late_days::LateDays;
 use crate::grades::ledger::Ledger;
 use crate::grades::record::{
     FORMAT_VERSION, PartResult, Points, Student, TestResult, format_points, lab, labs,
 };
 use crate::grades::store::Store;
+use crate::page;
 use crate::people::{ADJUSTMENTS, Adjustment};
-use crate::{grades::spreadsheet, page, runner::seeds};
+use crate::report::spreadsheet;
+use crate::report::visible::{for_students, without_hidden};
 use labs::error::CliError;
 use raftlab_table::{LEFT, RIGHT};
 use serde::{Deserialize, Serialize};
@@ -105,42 +107,6 @@ fn write_pages(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
         store.write(&path, page::student(row, !gradebook.rubric.hidden.is_empty()).as_bytes())?;
     }
     Ok(())
-}
-
-/// Returns the grades without hidden tests. Files for students contain neither the hidden results
-/// nor any numbers from which they could be inferred.
-fn without_hidden(gradebook: &Gradebook) -> Gradebook {
-    let mut visible = gradebook.clone();
-    for part in visible.rows.iter_mut().flat_map(|row| row.student.parts.values_mut()) {
-        part.results.retain(|result| !gradebook.rubric.hidden.contains(&result.test));
-    }
-    for row in &mut visible.rows {
-        row.student.set_ceilings(gradebook.rubric.data_loss);
-    }
-    visible
-}
-
-/// Returns the grades as shown on the students' own pages: without hidden tests, and without the
-/// parts of a final run until it is published.
-///
-/// # Errors
-/// Returns an error if the seeds cannot be read.
-pub(crate) fn for_students(store: &Store, gradebook: &Gradebook) -> Result<Vec<Row>, CliError> {
-    let published = seeds::published(store)?;
-    let mut rows = without_hidden(gradebook).rows;
-    for row in &mut rows {
-        let secret_parts: Vec<String> = row
-            .student
-            .parts
-            .iter()
-            .filter(|(part, result)| result.conditions.seeds.secret && !published.contains(*part))
-            .map(|(part, _)| part.clone())
-            .collect();
-        row.adjustments.retain(|adjustment| !secret_parts.contains(&adjustment.part));
-        row.student.parts.retain(|part, _| !secret_parts.contains(part));
-        row.late = late_days::penalties(row);
-    }
-    Ok(rows)
 }
 
 /// Converts an ID to a file name. A class list may contain any text as an ID.

@@ -3,8 +3,8 @@
 
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
-use crate::grades::summary;
 use crate::intake;
+use crate::report::summary;
 use crate::runner::kit::Kit;
 use labs::error::CliError;
 use labs::upgrade::kit_record;
@@ -27,7 +27,7 @@ impl Inputs {
 }
 
 /// Returns the absolute path, with any invalid UTF-8 replaced, because it is stored in JSON.
-pub(super) fn absolute(path: &Path) -> PathBuf {
+pub(crate) fn absolute(path: &Path) -> PathBuf {
     PathBuf::from(&*std::path::absolute(path).unwrap_or_default().to_string_lossy())
 }
 
