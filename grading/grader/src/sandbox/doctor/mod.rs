@@ -49,6 +49,26 @@ pub fn main() -> ExitCode {
         }
     }
 
+    // The grader selects the first level that starts, without these checks.
+    if let Ok(Sandbox { level, .. }) = Sandbox::best()
+        && best != Some(level)
+    {
+        let alternative = match best {
+            Some(best) => format!("pass `--sandbox {best}`"),
+            None => "grade on another machine".to_owned(),
+        };
+        println!(
+            "\nStudents' programs run in the `{level}` sandbox, which did not pass all checks. Fix \
+             the problems above, or {alternative}."
+        );
+    } else {
+        print_conclusion(best);
+    }
+    if best.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Says what to do if `best` is the highest level that works.
+fn print_conclusion(best: Option<Level>) {
     match best {
         Some(Level::Full) => println!("\nStudents' programs run in the `full` sandbox."),
         Some(Level::Chroot) => println!(
@@ -64,7 +84,6 @@ pub fn main() -> ExitCode {
              machine."
         ),
     }
-    if best.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Examines one level and prints the findings. Returns whether all of its protections work.
@@ -126,9 +145,9 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
     let late_file = targets.own_dir.join("late");
 
     // A background process that survived would write its file while this check waits.
-    let was_killed = |_| {
+    let was_killed = |outcome| {
         std::thread::sleep(Duration::from_millis(800));
-        !late_file.exists()
+        outcome == Outcome::Code(0) && !late_file.exists()
     };
     let background = Attempt::new(
         "background processes are killed",
@@ -236,6 +255,11 @@ fn limit_attempts() -> Vec<Attempt<'static>> {
             &|outcome| !matches!(outcome, Outcome::Code(0) | Outcome::NotStarted),
         )
         .with_limits(Limits { memory: 256 << 20, ..Limits::RUN }),
+        Attempt::new("the file size limit is enforced", &["write", "large"], &|outcome| {
+            matches!(outcome, Outcome::Signal(libc::SIGXFSZ) | Outcome::Exceeded(LimitKind::Disk))
+                || is_denied(outcome)
+        })
+        .with_limits(Limits { disk: 1, ..Limits::RUN }),
         Attempt::new("the time limit is enforced", &["wait", "5000"], &|outcome| {
             outcome == Outcome::Exceeded(LimitKind::Time)
         })

@@ -32,9 +32,15 @@ fn process_ids() -> impl Iterator<Item = i32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
+/// Reads a file about a process. Its name, which the process chooses, need not be UTF-8.
+fn read_text(id: i32, file: &str) -> Option<String> {
+    let bytes = fs::read(format!("/proc/{id}/{file}")).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
 fn read_process(id: i32) -> Option<Process> {
     let user = fs::metadata(format!("/proc/{id}")).ok()?.uid();
-    let text = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
+    let text = read_text(id, "stat")?;
     // Skip the name in parentheses, which may contain any character. The fields after it are those
     // of proc_pid_stat(5) from `state` on: `ppid`, `pgrp` and `num_threads` are at 1, 2 and 17.
     let (_, after_name) = text.rsplit_once(')')?;
@@ -145,7 +151,7 @@ pub(super) fn group_usage(group: i32) -> Usage {
 /// which cannot tell.
 fn process_memory(pid: i32) -> u64 {
     let read_kib = |file: &str, label: &str| {
-        let text = fs::read_to_string(format!("/proc/{pid}/{file}")).ok()?;
+        let text = read_text(pid, file)?;
         text.lines().find_map(|line| {
             line.strip_prefix(label)?.split_whitespace().next()?.parse::<u64>().ok()
         })

@@ -32,6 +32,8 @@ const FORBIDDEN_SYSCALLS: &[libc::c_long] = &[
     libc::SYS_setpgid,
     // Connections to existing sockets. Landlock does not protect Unix sockets on the host.
     libc::SYS_connect,
+    // Emptying a file by its path, which Landlock only restricts from Linux 6.2.
+    libc::SYS_truncate,
     // Shared memory and message queues, which all processes of a user can access.
     libc::SYS_shmget,
     libc::SYS_shmat,
