@@ -2,7 +2,8 @@
 //! and fields, and the traits that its types implement.
 //!
 //! Students write whole files in crates whose other files belong to the kit. The two are compatible
-//! if the student's file exposes the same items, with the same types, as the kit's stub.
+//! if the student's file exposes the same items, with the same types, as the kit's stub. Types are
+//! compared by their spelling, so a difference is only a hint, and never decides points.
 
 use anyhow::anyhow;
 use proc_macro2::{Delimiter, Group, Punct, Spacing, TokenStream, TokenTree};
@@ -18,6 +19,15 @@ pub struct Signature {
     pub text: String,
     /// The tokens that must match. Argument names are omitted.
     types: String,
+    visibility: Visibility,
+}
+
+/// Where an item can be used. A wider visibility than the stub's does no harm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Visibility {
+    Module,
+    Crate,
+    Public,
 }
 
 /// Returns the items that this file exposes.
@@ -37,7 +47,8 @@ pub fn missing(required: &Interface, actual: &Interface) -> Vec<String> {
     let mut messages = Vec::new();
     for (name, signature) in required {
         match actual.get(name) {
-            Some(other) if other.types == signature.types => {}
+            Some(other)
+                if other.types == signature.types && other.visibility >= signature.visibility => {}
             Some(other) => messages.push(format!(
                 "`{name}` must be declared as `{}`, but is `{}`",
                 signature.text, other.text
@@ -89,14 +100,12 @@ fn add_item(
     owner: &str,
     interface: &mut Interface,
 ) {
-    // Skip the attributes and the documentation. Each is two tokens: `#` and the brackets.
-    let attribute_count = head.chunks(2).take_while(|pair| pair[0].to_string() == "#").count();
-    let head = &head[2 * attribute_count..];
+    let head = without_attributes(head);
     let words: Vec<String> = head.iter().map(ToString::to_string).collect();
     let (Some(first), Some(last)) = (head.first(), head.last()) else { return };
     let text = one_line(&file[first.span().byte_range().start..last.span().byte_range().end]);
     let members = body.map(Group::stream).unwrap_or_default();
-    let fn_keyword = position_of(&words, "fn");
+    let function = name_after(&words, "fn");
 
     let name = if words[0] == "impl" {
         // An inherent impl contributes only its functions. A trait impl is an item itself.
@@ -107,11 +116,10 @@ fn add_item(
         text.clone()
     } else if words[0] != "pub" {
         return;
-    } else if let Some(keyword) = fn_keyword {
-        format!("{owner}{}", words[keyword + 1])
-    } else if let Some(keyword) = position_of(&words, "struct") {
+    } else if let Some(name) = function {
+        format!("{owner}{name}")
+    } else if let Some(name) = name_after(&words, "struct") {
         // Students' own state is optional.
-        let name = &words[keyword + 1];
         if name == "OwnState" {
             return;
         }
@@ -124,12 +132,35 @@ fn add_item(
         return;
     };
 
-    // Compare the whole head, but only the types of a function's arguments.
-    let types = head.iter().map(|token| match token {
-        TokenTree::Group(arguments) if fn_keyword.is_some() => types_of(arguments),
+    // Compare the rest of the head, but only the types of a function's arguments.
+    let (visibility, rest) = split_visibility(head);
+    let types = rest.iter().map(|token| match token {
+        TokenTree::Group(arguments) if function.is_some() => types_of(arguments),
         token => token.to_string(),
     });
-    interface.insert(name, Signature { text, types: types.collect::<Vec<_>>().join(" ") });
+    interface
+        .insert(name, Signature { text, types: types.collect::<Vec<_>>().join(" "), visibility });
+}
+
+/// Skips attributes and documentation: `#[…]`, and `#![…]` before a file's first item.
+fn without_attributes(head: &[TokenTree]) -> &[TokenTree] {
+    let start = head.iter().position(|token| matches!(token, TokenTree::Ident(_)));
+    &head[start.unwrap_or(head.len())..]
+}
+
+/// Splits the head of a visible item after its `pub`, `pub(…)` or `impl`.
+fn split_visibility(head: &[TokenTree]) -> (Visibility, &[TokenTree]) {
+    match head {
+        [_, TokenTree::Group(scope), rest @ ..] if scope.stream().to_string() == "crate" => {
+            (Visibility::Crate, rest)
+        }
+        [_, TokenTree::Group(_), rest @ ..] => (Visibility::Module, rest),
+        _ => (Visibility::Public, &head[1..]),
+    }
+}
+
+fn name_after<'a>(words: &'a [String], keyword: &str) -> Option<&'a String> {
+    words.get(position_of(words, keyword)? + 1)
 }
 
 fn position_of(words: &[String], word: &str) -> Option<usize> {

@@ -66,7 +66,8 @@ fn notes(plan: &Plan) -> Vec<String> {
     for (path, messages) in &plan.missing_items {
         let options = Options::new(WIDTH).initial_indent("  - ").subsequent_indent("    ");
         let messages = messages.iter().map(|message| format!("{}\n", fill(message, &options)));
-        let intro = paragraph(&format!("The new kit requires changes to your {path}:"));
+        let intro =
+            paragraph(&format!("If your {path} does not compile with the new kit, check these:"));
         blocks.push(intro + &messages.collect::<String>());
     }
     if let Some(first) = plan.solutions.first() {

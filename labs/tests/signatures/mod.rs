@@ -58,6 +58,7 @@ fn each_difference_is_reported() {
             "term: u32",
             "`Core.term` must be declared as `pub(crate) term: u64`, but is ",
         ),
+        ("pub(crate) fn vote", "pub(super) fn vote", "`Core::vote` must be declared as "),
         ("Drop for", "Clone for", "`impl Drop for Core` is missing: `impl Drop for Core`"),
     ] {
         let missing = missing_items(&STUB.replace(from, to));
@@ -65,5 +66,27 @@ fn each_difference_is_reported() {
             missing.len() == 1 && missing[0].starts_with(expected),
             "{from} -> {to}: {missing:?}"
         );
+    }
+}
+
+#[test]
+fn wider_visibility_and_the_files_documentation_do_not_matter() {
+    for text in
+        [STUB.replace("pub(crate)", "pub"), format!("//! Votes.\n#![allow(unused)]\n{STUB}")]
+    {
+        assert_eq!(missing_items(&text), Vec::<String>::new());
+    }
+}
+
+#[test]
+fn unfinished_code_causes_no_panic() {
+    let words = Vec::from_iter(
+        "pub (crate) fn struct impl for é : , ; < > # ! [] {} {pub} /**é*/".split(' '),
+    );
+    let mut random = labrpc_sim::Stream::new(0, "words");
+    for _ in 0..5000 {
+        let text =
+            [(); 6].map(|()| words[random.draw(0..=words.len() as u64 - 1) as usize]).join(" ");
+        assert!(interface(&text).is_ok(), "{text}");
     }
 }
