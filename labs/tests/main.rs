@@ -10,6 +10,7 @@ mod forbidden;
 mod hint;
 mod points;
 mod progress;
+mod search;
 mod signatures;
 mod suggest;
 mod table;

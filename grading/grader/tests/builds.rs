@@ -5,10 +5,14 @@ use crate::support::{temp_dir, write_file};
 use grader::commands::checkout;
 use grader::runner::cores::CoresProcess;
 use grader::runner::kit::Kit;
-use grader::runner::workshop::{BuildResult, Product, Workshop};
+use grader::runner::workshop::{Product, Workshop};
 use grader::sandbox::Sandbox;
 use labs::files::{self, Files};
+use labs::graded::compile::Build;
+use labs::graded::search::Search;
 use labs::student_files::StudentFiles;
+use labs::targets::Binary;
+use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
@@ -71,13 +75,64 @@ fn workshop(kit: &Kit) -> Workshop {
     Workshop::acquire(&kit.root, &sandbox).expect("the folder is writable")
 }
 
-fn build(workshop: &Workshop, kit: &Kit, code: &str) -> BuildResult {
+fn build(workshop: &Workshop, kit: &Kit, code: &str) -> Build<Vec<Binary>> {
     workshop.build(kit, &to_files(&[(ELECTION, code)]), Product::Cores).expect("the kit compiles")
 }
 
 #[track_caller]
-fn assert_built(result: &BuildResult) {
-    assert!(result.programs.len() == 1 && result.compile_errors.is_empty(), "{result:#?}");
+fn assert_built(result: &Build<Vec<Binary>>) -> Binary {
+    match result {
+        Build::Built(programs) if programs.len() == 1 => programs[0].clone(),
+        _ => panic!("{result:#?}"),
+    }
+}
+
+pub(crate) fn a_later_parts_file_fails_no_earlier_part() {
+    const SNAPSHOT: &str = "raft/src/snapshot.rs";
+    let (_home, mut kit) = course();
+    let library =
+        "mod election; mod snapshot; pub fn step() { election::vote(); snapshot::save() }";
+    kit.starter.extend(to_files(&[
+        ("raft/src/lib.rs", library),
+        (ELECTION, "pub(super) fn vote() {}"),
+        (SNAPSHOT, "pub(super) fn save() {}"),
+    ]));
+    let list = format!(
+        "part = [{{ lab = 'lab2a', files = ['{ELECTION}'] }}, {{ lab = 'lab2d', files = ['{SNAPSHOT}'] }}]"
+    );
+    let list = StudentFiles::parse(&list).expect("the list is valid");
+    let workshop = workshop(&kit);
+
+    // The compiler reports the private function in the kit's file, and then in lab 2A's too.
+    for election in ["pub(crate) fn vote() {}", "pub(super) fn vote() { crate::snapshot::save() }"]
+    {
+        let files = to_files(&[(ELECTION, election), (SNAPSHOT, "fn save() {}")]);
+        let held = BTreeMap::new();
+        let mut search =
+            Search::new(&list, &files, &held, |files| workshop.build(&kit, files, Product::Cores));
+        assert_built(&search.build_part("lab2a").expect("the kit compiles"));
+        let result = search.build_part("lab2d").expect("the kit compiles");
+        assert!(result.errors()[0].summary.contains("`save` is private"), "{result:#?}");
+    }
+}
+
+pub(crate) fn only_staff_see_errors_in_secret_tests() {
+    let (_home, mut kit) = course();
+    kit.starter.extend(to_files(&[
+        ("raft/tests/labs/main.rs", "mod secret;"),
+        ("raft/tests/labs/secret.rs", "fn test() { raft::election::vote(1234) }"),
+    ]));
+    let workshop = workshop(&kit);
+    let product = Product::Project("raft");
+    let error =
+        workshop.build_starter(&kit, product).expect_err("the stub has no function").message;
+    assert!(error.starts_with("a secret test does not") && error.contains("1234"), "{error}");
+
+    for code in ["pub fn vote() {}", "fn vote(_: u32) {}"] {
+        let result = workshop.build(&kit, &to_files(&[(ELECTION, code)]), product);
+        let text = format!("{:?}", result.expect("cargo starts").errors());
+        assert!(text.contains("a secret test") && !text.contains("1234"), "{text}");
+    }
 }
 
 pub(crate) fn builds_use_only_the_users_crate_sources() {
@@ -132,7 +187,7 @@ pub(crate) fn lints_fail_no_build_but_unsafe_code_does() {
         ("#![deny(warnings)]\nuse std::fmt;\npub fn f() -> u8 { true }", "3: mismatched types"),
     ] {
         let result = build(&workshop, &kit, code);
-        let error = result.compile_errors.get(ELECTION);
+        let error = result.errors().first().filter(|error| error.summary.starts_with(ELECTION));
         assert!(error.is_some_and(|error| error.summary.contains(expected)), "{result:#?}");
     }
 }
@@ -142,7 +197,10 @@ pub(crate) fn failures_of_children_are_reported_in_their_own_words() {
     let workshop = workshop(&kit);
     let program = r#"fn main() { eprintln!("error: no sockets today"); std::process::exit(3) }"#;
     kit.starter.insert(EXAMPLE.to_owned(), program.into());
-    let program = build(&workshop, &kit, "").programs.remove(0);
+    let program = assert_built(&build(&workshop, &kit, ""));
+    // A strict umask must not keep the sandbox's user from running it.
+    std::fs::set_permissions(program.path(), PermissionsExt::from_mode(0o700)).expect("it exists");
+    let program = workshop.install(&program).expect("the folder is writable");
     let mut cores = CoresProcess::start(&program, &workshop).expect("the sandbox starts");
     let reason = cores.wait_until_ready(testkit::TIMEOUT).expect_err("it never listens");
     assert!(reason.ends_with("exited with code 3. error: no sockets today"), "{reason}");
@@ -150,7 +208,7 @@ pub(crate) fn failures_of_children_are_reported_in_their_own_words() {
     let unlinkable = r#"#[link(name = "absent_library")] unsafe extern "C" {} fn main() {}"#;
     kit.starter.insert(EXAMPLE.to_owned(), unlinkable.into());
     kit.starter.insert("Cargo.toml".to_owned(), WORKSPACE.replace("forbid", "allow").into());
-    let reason = build(&workshop, &kit, "").abort_reason.expect("the linker fails");
+    let Build::Unknown(reason) = build(&workshop, &kit, "") else { panic!("the linker fails") };
     assert!(reason.contains("`cargo build`") && reason.contains("absent_library"), "{reason}");
 }
 

@@ -17,6 +17,8 @@ fn main() -> std::process::ExitCode {
     #[cfg(target_os = "linux")]
     tests.extend(testkit::tests![
         builds::builds_use_only_the_users_crate_sources,
+        builds::a_later_parts_file_fails_no_earlier_part,
+        builds::only_staff_see_errors_in_secret_tests,
         builds::lints_fail_no_build_but_unsafe_code_does,
         builds::failures_of_children_are_reported_in_their_own_words,
         builds::a_checkout_never_runs_code_outside_the_sandbox,

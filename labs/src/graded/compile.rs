@@ -1,11 +1,7 @@
-//! Attributes compile errors to a student's files.
+//! The result of a build, and the compiler's errors.
 
 use crate::cargo;
-use crate::files::Files;
-use crate::points::{Test, TestResult};
-use crate::signatures;
-use crate::student_files::StudentFiles;
-use std::collections::BTreeMap;
+use crate::points::{Status, Test, TestResult};
 
 /// A compiler error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,20 +12,42 @@ pub struct CompileError {
     pub full: String,
 }
 
-impl CompileError {
-    /// Returns the result of a test that needs the file with this error.
-    pub fn to_result(&self, test: &Test) -> TestResult {
-        TestResult {
-            report: Some(format!("The code does not compile:\n\n{}", self.full)),
-            cause: Some("does not compile".to_owned()),
-            ..TestResult::not_run(test, &format!("does not compile: {}", self.summary))
+/// The result of building a program of type `T`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Build<T> {
+    /// The code compiles.
+    Built(T),
+    /// The compiler has rejected the code, with at least one error.
+    Rejected(Vec<CompileError>),
+    /// Whether the code compiles is unknown, for this reason.
+    Unknown(String),
+}
+
+impl<T> Build<T> {
+    /// Returns the compiler's errors.
+    pub fn errors(&self) -> &[CompileError] {
+        match self {
+            Build::Rejected(errors) => errors,
+            Build::Built(_) | Build::Unknown(_) => &[],
         }
+    }
+
+    /// Returns the result of a test if there is no program to run it.
+    pub fn blocked_result(&self, test: &Test) -> Option<TestResult> {
+        if let Build::Unknown(reason) = self {
+            return Some(TestResult::not_passed(test, Status::NotGraded, reason));
+        }
+        let error = self.errors().first()?;
+        Some(TestResult {
+            report: Some(format!("The code does not compile:\n\n{}", error.full)),
+            cause: Some("does not compile".to_owned()),
+            ..TestResult::not_run(test, &format!("does not compile: {}", error.summary))
+        })
     }
 }
 
-/// Returns the errors in cargo's JSON messages, each with its file. An error inside a macro is
-/// attributed to the call site.
-pub fn errors(messages: &str) -> Vec<(String, CompileError)> {
+/// Returns the errors in cargo's JSON messages. An error inside a macro is located at the call site.
+pub fn errors(messages: &str) -> Vec<CompileError> {
     let mut errors = Vec::new();
     for error in cargo::diagnostics(messages).filter(|diagnostic| diagnostic.level == "error") {
         let Some(span) = error.primary_span().and_then(|span| span.with_call_sites().last()) else {
@@ -37,7 +55,7 @@ pub fn errors(messages: &str) -> Vec<(String, CompileError)> {
         };
         let path = span.file_name.replace('\\', "/");
         let summary = format!("{path}:{}: {}", span.line_start, error.message);
-        errors.push((path, CompileError { summary, full: error.rendered.trim_end().to_owned() }));
+        errors.push(CompileError { summary, full: error.rendered.trim_end().to_owned() });
     }
     errors
 }
@@ -47,53 +65,4 @@ pub fn errors(messages: &str) -> Vec<(String, CompileError)> {
 pub fn full_output(messages: &str, stderr: &[u8]) -> String {
     let errors = cargo::diagnostics(messages).filter(|error| error.level.starts_with("error"));
     errors.map(|error| error.rendered).collect::<String>() + &String::from_utf8_lossy(stderr)
-}
-
-/// Returns the students' files that prevent the tree from compiling, each with the error to report.
-/// `stub_of` returns the starter's version of a file.
-pub fn culprits(
-    list: &StudentFiles,
-    files: &Files,
-    errors: &[(String, CompileError)],
-    stub_of: impl Fn(&str) -> Option<Vec<u8>>,
-) -> BTreeMap<String, CompileError> {
-    // Blame each student's file that has an error, with its first one.
-    let mut culprits = BTreeMap::new();
-    for (path, error) in errors.iter().filter(|(path, _)| files.contains_key(path)) {
-        culprits.entry(path.clone()).or_insert_with(|| error.clone());
-    }
-    if !culprits.is_empty() {
-        return culprits;
-    }
-
-    // The errors are all in the kit's files. Blame the files that lack an item that the kit uses.
-    for (path, bytes) in files {
-        if let Some(message) = stub_of(path).and_then(|stub| missing_item(&stub, bytes)) {
-            let message = format!(
-                "{path}: the kit uses an item that this file no longer provides: {message}"
-            );
-            culprits.insert(path.clone(), CompileError { full: message.clone(), summary: message });
-        }
-    }
-
-    // As a last resort, blame the last file, on which the fewest parts depend.
-    if culprits.is_empty()
-        && let (Some(path), Some((_, error))) = (last_file(list, files), errors.first())
-    {
-        culprits.insert(path, error.clone());
-    }
-
-    culprits
-}
-
-/// Returns the last student file in course order.
-fn last_file(list: &StudentFiles, files: &Files) -> Option<String> {
-    let mut paths = list.parts.iter().rev().flat_map(|part| part.files.iter().rev());
-    paths.find(|path| files.contains_key(*path)).cloned()
-}
-
-/// Describes the first item of the stub that is missing from a student's file.
-fn missing_item(stub: &[u8], file: &[u8]) -> Option<String> {
-    let interface_of = |bytes| signatures::interface(&String::from_utf8_lossy(bytes)).ok();
-    signatures::missing(&interface_of(stub)?, &interface_of(file)?).into_iter().next()
 }

@@ -5,12 +5,13 @@
 
 pub mod compile;
 pub mod lints;
+pub mod search;
 pub mod source_text;
 
 use crate::error::CliError;
 use crate::files::Files;
 use crate::forbidden::find_forbidden;
-use crate::points::lab as lab_of;
+use crate::points::{Status, Test, TestResult, lab as lab_of};
 use crate::student_files::{Part, StudentFiles, project_of_file};
 use crate::suggest;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,6 +60,12 @@ impl StudentFiles {
         required.sort_unstable();
         required.dedup();
         required
+    }
+
+    /// Returns whether a student's file can change this part's results: it is in the crate of a
+    /// [required file](Self::required_files). A function may call a helper in a later part's file.
+    pub fn is_input(&self, lab: &str, path: &str) -> bool {
+        self.required_files(lab).iter().any(|file| crate_of(file) == crate_of(path))
     }
 
     /// Returns the earlier parts that must be complete for this part's tests to pass.
@@ -127,6 +134,23 @@ pub fn split_held(files: &Files) -> (Files, BTreeMap<String, String>) {
         }
     }
     (permitted_files, held_files)
+}
+
+/// Leaves a test ungraded if it has stopped at the stub that replaces a `held` file.
+pub fn hold_at_stub(result: TestResult, held: &BTreeMap<String, String>) -> TestResult {
+    // The report of a stub ends with its location.
+    let report = result.report.as_deref().unwrap_or_default().replace('\\', "/");
+    match held.iter().find(|(path, _)| report.contains(&format!("{path}:"))) {
+        Some((_, reason)) if result.is_stub() => {
+            let test = Test { name: result.test, points: result.worth, ..Test::default() };
+            TestResult::not_passed(&test, Status::NotGraded, reason)
+        }
+        _ => result,
+    }
+}
+
+fn crate_of(path: &str) -> Option<&str> {
+    path.split_once("/src/").map(|(folder, _)| folder)
 }
 
 fn files_of_part(part: &Part) -> impl Iterator<Item = &str> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 const STUB_PREFIX: &str = "not implemented yet: ";
 
 /// A course test and its point value.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Test {
     /// The name, for example `lab2b_05_figure8`.
     pub name: String,
@@ -171,6 +171,30 @@ impl TestResult {
             result.status = Status::NotGraded;
         }
         TestResult { seed: Some(line.seed), report: line.report.clone(), ..result }
+    }
+
+    /// Combines a failure with the result of its `retry` on the reference's Raft. The better one
+    /// counts, so the outcome is unknown if the retry's is.
+    #[must_use]
+    pub fn or_on_reference(self, retry: TestResult) -> TestResult {
+        match retry.status {
+            Status::Passed => TestResult { on_reference: true, ..retry },
+            Status::NotGraded => {
+                let reason = format!(
+                    "It failed with the submitted Raft, and has no result with the released one: {}",
+                    retry.reason.as_deref().unwrap_or_default()
+                );
+                TestResult { reason: Some(reason), ..retry }
+            }
+            // A retry that did not compile says nothing about the failure.
+            Status::Failed if retry.seed.is_none() => self,
+            // Keep the report that the student can reproduce, with the smaller penalty.
+            Status::Failed => TestResult {
+                deduction: self.deduction.min(retry.deduction),
+                loses_data: self.loses_data && retry.loses_data,
+                ..self
+            },
+        }
     }
 
     /// Replaces the default points and deduction with a course's, which are listed by test. A test

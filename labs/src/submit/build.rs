@@ -7,7 +7,8 @@ use super::starter_tree::StarterTree;
 use crate::cargo;
 use crate::error::CliError;
 use crate::files::{self, Files};
-use crate::graded::compile::{self, CompileError};
+use crate::graded::compile::{self, Build};
+use crate::graded::search::Search;
 use crate::graded::{self, lints, source_text};
 use crate::run::{self, Suite};
 use crate::sharing::{self, ModifiedPackages};
@@ -20,58 +21,93 @@ use std::process::{Command, Output, Stdio};
 /// inside the starter, so Cargo still reads the original.
 const CARGO_CONFIG: &str = ".cargo/config.toml";
 
-/// The test programs, and the graded files that they do not contain.
-pub(super) struct Built {
+/// The build for one part.
+pub(super) struct Built<'a> {
+    pub(super) part: &'a str,
+    pub(super) build: Build<Vec<Suite>>,
+    /// The test programs. If `build` has failed, they only list the tests.
     pub(super) suites: Vec<Suite>,
     /// The files that the grader would hold for review, each with the reason.
-    pub(super) held: BTreeMap<String, String>,
-    pub(super) compile_errors: BTreeMap<String, CompileError>,
+    pub(super) held: &'a BTreeMap<String, String>,
 }
 
-/// Builds the tests of these parts. As in the grader, a file that is held or does not compile is
-/// replaced by its stub, so that the parts that do not need it can be tested.
-pub(super) fn build(
+/// Builds the tests of each part with the files that the grader would [use](Search). `test_part`
+/// runs them before the next build overwrites them.
+pub(super) fn for_each_part(
     workspace: &Workspace,
     tree: &StarterTree,
     parts: &[String],
-) -> Result<Built, CliError> {
+    mut test_part: impl FnMut(&Built<'_>) -> Result<(), CliError>,
+) -> Result<(), CliError> {
     let kit = tree.with_original_kit()?;
     let (mut files, held) = graded::split_held(&tree.graded);
-    let mut compile_errors: BTreeMap<String, CompileError> = BTreeMap::new();
-    loop {
-        // Combine the kit with the remaining graded files, and with stubs for the others.
-        let mut sources = kit.clone();
-        for path in tree.list.all().flat_map(|part| &part.files) {
-            let problem = compile_errors.get(path).map(|error| &error.full).or(held.get(path));
-            let text = files.get(path).cloned().or_else(|| tree.original(path));
-            sources.insert(path.clone(), text.ok_or_else(|| no_stub_error(path, problem))?);
-        }
+    files.retain(|path, _| tree.is_changed(path));
 
-        let (command, output) = compile(workspace, tree, sources, parts)?;
-        let messages = String::from_utf8_lossy(&output.stdout);
-        if output.status.success() {
-            let suites = run::list_suites(workspace.binaries(&messages))?;
-            return Ok(Built { suites, held, compile_errors });
+    // As in the grader, Raft, the service and each project are built separately.
+    let program_of = |part: &str| (tree.list.project_of(part), tree.list.needs_only_raft(part));
+    for parts in parts.chunk_by(|previous, next| program_of(previous) == program_of(next)) {
+        let compiler = |files: &Files| build(workspace, tree, &kit, files, &held, parts);
+        let mut search = Search::new(&tree.list, &files, &held, compiler);
+        for part in parts {
+            let build = search.build_part(part)?;
+            let Build::Built(suites) = search.any_program()? else {
+                return Err(CliError::failed(format!("cannot build the tests of {part}")));
+            };
+            test_part(&Built { part, build, suites, held: &held })?;
         }
-
-        // Drop the files that are to blame, and try again.
-        let errors = compile::errors(&messages);
-        let culprits = compile::culprits(&tree.list, &files, &errors, |path| tree.original(path));
-        if errors.is_empty() || culprits.is_empty() {
-            let failure =
-                Failure::new(&command, output.status, compile::full_output(&messages, b""));
-            return Err(CliError::failed(format!("cannot build the kit: {failure}")));
-        }
-        files.retain(|path, _| !culprits.contains_key(path));
-        compile_errors.extend(culprits);
     }
+    Ok(())
 }
 
-fn no_stub_error(path: &str, problem: Option<&String>) -> CliError {
+/// Builds the kit with these graded files, and with stubs for the others.
+fn build(
+    workspace: &Workspace,
+    tree: &StarterTree,
+    kit: &Files,
+    files: &Files,
+    held: &BTreeMap<String, String>,
+    parts: &[String],
+) -> Result<Build<Vec<Suite>>, CliError> {
+    let mut sources = kit.clone();
+    let mut without_stub = Vec::new();
+    for path in tree.list.all().flat_map(|part| &part.files) {
+        let text = if let Some(text) = files.get(path).cloned().or_else(|| tree.original(path)) {
+            text
+        } else if let Some(reason) = held.get(path) {
+            return Err(no_stub_error(path, reason));
+        } else {
+            // After an upgrade, git lacks the new stubs of edited files. That matters only if such
+            // a file is broken.
+            without_stub.push(path.as_str());
+            let text = tree.graded.get(path).cloned();
+            text.ok_or_else(|| no_stub_error(path, "the file is empty or missing"))?
+        };
+        sources.insert(path.clone(), text);
+    }
+
+    let (command, output) = compile(workspace, tree, sources, parts)?;
+    let messages = String::from_utf8_lossy(&output.stdout);
+    if output.status.success() {
+        return Ok(Build::Built(run::list_suites(workspace.binaries(&messages))?));
+    }
+
+    let errors = compile::errors(&messages);
+    let Some(first) = errors.first() else {
+        let failure = Failure::new(&command, output.status, compile::full_output(&messages, b""));
+        return Err(CliError::failed(format!("cannot build the kit: {failure}")));
+    };
+    if files.is_empty() && !without_stub.is_empty() {
+        without_stub.sort_unstable();
+        without_stub.dedup();
+        return Err(no_stub_error(&without_stub.join(" or "), &first.full));
+    }
+    Ok(Build::Rejected(errors))
+}
+
+fn no_stub_error(path: &str, problem: &str) -> CliError {
     CliError::failed(format!(
         "cannot test your code as the grader would: it replaces {path} with the starter's version, \
-         which git does not have. Fix this first:\n{}",
-        problem.map_or("the file is empty or missing", String::as_str)
+         which git does not have. Fix this first:\n{problem}"
     ))
 }
 

@@ -52,9 +52,7 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
 
     // Build and run the tests. An error is returned only after the messages below.
     let fresh = choose_fresh_seeds(&syllabus, arguments.fresh_seeds);
-    let results_dir = workspace.results_directory();
-    let outcome = build::build(&workspace, &tree, &parts)
-        .and_then(|built| runs::run(&built, &tree.list, &syllabus, &parts, fresh, &results_dir));
+    let outcome = runs::run(&workspace, &tree, &syllabus, &parts, fresh);
     if let Ok(results) = &outcome {
         println!("{}", report::render(results));
     }

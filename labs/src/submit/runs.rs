@@ -1,19 +1,19 @@
 //! Runs each test with the *usual* seeds, which are the course's, and, if it passes, with *fresh*
 //! ones, which are chosen at random.
 
-use super::build::Built;
+use super::build::{self, Built};
+use super::starter_tree::StarterTree;
 use crate::error::CliError;
+use crate::graded;
 use crate::points::{ScoredPart, Status, Test, TestResult};
 use crate::results::record;
 use crate::run::{Suite, default_jobs};
-use crate::student_files::StudentFiles;
 use crate::syllabus::{Syllabus, is_secret};
 use crate::table::Row;
-use crate::targets::{Binary, Request, Seeds, Termination, Traces};
+use crate::targets::{Binary, Request, Seeds, Termination, Traces, Workspace};
 use indicatif::ProgressBar;
 use scenario::line::{Listed, RunLine, RunVerdict};
 use std::ops::Range;
-use std::path::Path;
 use std::time::Duration;
 
 /// How long a program may run without a result. It is the grader's default.
@@ -65,36 +65,35 @@ impl Results {
     }
 }
 
-/// Runs the tests of these parts, and records their results in `results_dir`.
+/// Builds and runs the tests of these parts, and records their results in the workspace.
 pub(super) fn run(
-    built: &Built,
-    list: &StudentFiles,
+    workspace: &Workspace,
+    tree: &StarterTree,
     syllabus: &Syllabus,
     parts: &[String],
     fresh_seeds: Range<u64>,
-    results_dir: &Path,
 ) -> Result<Results, CliError> {
-    let spinner = ProgressBar::new_spinner();
-    spinner.enable_steady_tick(Duration::from_millis(100));
-
-    let tester = Tester { built, list, usual_seeds: 0..syllabus.seed_count(), fresh_seeds };
+    let results_dir = workspace.results_directory();
+    let tester = Tester { usual_seeds: 0..syllabus.seed_count(), fresh_seeds };
     let mut all_results = Vec::new();
     let mut failures = Vec::new();
-    for part in parts {
-        spinner.set_message(format!("testing {part}"));
+    build::for_each_part(workspace, tree, parts, |built| {
+        let spinner = ProgressBar::new_spinner().with_message(format!("testing {}", built.part));
+        spinner.enable_steady_tick(Duration::from_millis(100));
         let mut results =
-            PartResults { name: part.clone(), usual: Vec::new(), with_fresh: Vec::new() };
+            PartResults { name: built.part.to_owned(), usual: Vec::new(), with_fresh: Vec::new() };
         for suite in &built.suites {
-            let rows = tester.test_part(suite, &mut results)?;
-            record(results_dir, &suite.binary, &rows);
+            let rows = tester.test_part(built, suite, &mut results)?;
+            record(&results_dir, &suite.binary, &rows);
             failures.extend(rows.iter().filter_map(|row| row.failures().next().cloned()));
         }
         syllabus.apply(&mut results.usual);
         syllabus.apply(&mut results.with_fresh);
         all_results.push(results);
-    }
+        spinner.finish_and_clear();
+        Ok(())
+    })?;
 
-    spinner.finish_and_clear();
     Ok(Results {
         parts: all_results,
         failures,
@@ -104,16 +103,19 @@ pub(super) fn run(
 }
 
 /// What the tests of all parts share.
-struct Tester<'a> {
-    built: &'a Built,
-    list: &'a StudentFiles,
+struct Tester {
     usual_seeds: Range<u64>,
     fresh_seeds: Range<u64>,
 }
 
-impl Tester<'_> {
+impl Tester {
     /// Runs a suite's public tests of one part. Adds their results to `part`, and returns the runs.
-    fn test_part(&self, suite: &Suite, part: &mut PartResults) -> Result<Vec<Row>, CliError> {
+    fn test_part(
+        &self,
+        built: &Built<'_>,
+        suite: &Suite,
+        part: &mut PartResults,
+    ) -> Result<Vec<Row>, CliError> {
         let mut tests = Vec::new();
         let mut rows = Vec::new();
         for test in &suite.scenarios {
@@ -127,7 +129,7 @@ impl Tester<'_> {
         // its tests or none.
         let mut usual: Vec<TestResult> = tests
             .iter()
-            .filter_map(|test| blocked_result(self.built, self.list, &Test::from(*test)))
+            .filter_map(|test| built.build.blocked_result(&Test::from(*test)))
             .collect();
         if usual.is_empty() {
             usual = run_tests(&suite.binary, &tests, self.usual_seeds.clone(), &mut rows)?;
@@ -145,18 +147,11 @@ impl Tester<'_> {
         // A test that did not run with the fresh seeds keeps its usual result.
         for result in usual {
             let fresh_result = fresh.iter().find(|other| other.test == result.test);
-            part.with_fresh.push(fresh_result.unwrap_or(&result).clone());
-            part.usual.push(result);
+            part.with_fresh
+                .push(graded::hold_at_stub(fresh_result.unwrap_or(&result).clone(), built.held));
+            part.usual.push(graded::hold_at_stub(result, built.held));
         }
         Ok(rows)
-    }
-}
-
-/// Returns the result of a test that needs a file that is held for review or does not compile.
-fn blocked_result(built: &Built, list: &StudentFiles, test: &Test) -> Option<TestResult> {
-    match list.first_problem(&test.part, &built.held) {
-        Some(reason) => Some(TestResult::not_passed(test, Status::NotGraded, reason)),
-        None => Some(list.first_problem(&test.part, &built.compile_errors)?.to_result(test)),
     }
 }
 

@@ -93,3 +93,21 @@ fn explanations_leave_out_hidden_tests() {
          lab1_1."
     );
 }
+
+#[test]
+fn the_better_of_a_failure_and_its_retry_on_the_reference_counts() {
+    for (tests, seed, expected) in [
+        ("0:R1 0:pass", None, (Status::Passed, 0.0, false)),
+        ("5:bug 5:open", None, (Status::NotGraded, 0.0, false)),
+        ("0:R1 0:bug", Some(0), (Status::Failed, -1.0, false)),
+        ("0:R1 0:stub", Some(0), (Status::Failed, 0.0, false)),
+        ("0:stub 0:R1", Some(0), (Status::Failed, 0.0, false)),
+        ("0:R1 0:R2", Some(0), (Status::Failed, -1.0, true)),
+        // The retry has not run.
+        ("0:R1 0:stub", None, (Status::Failed, -1.0, true)),
+    ] {
+        let both = results("lab3a", tests);
+        let result = both[0].clone().or_on_reference(TestResult { seed, ..both[1].clone() });
+        assert_eq!((result.status, result.score(), result.loses_data), expected, "{tests}");
+    }
+}

@@ -32,11 +32,10 @@ pub const CORES_PATH: &str = "raft/explore/examples/cores.rs";
 /// The grader's own code that decides results: how submissions are built, run and confined.
 const RUNNER_PATHS: &[&str] =
     &["labs/starter/src/open.rs", "grading/grader/src/runner/", "grading/grader/src/sandbox/"];
-/// The starter's code that decides results: which file is blamed or held for review, and how the
+/// The starter's code that decides results: which files are built or held for review, and how the
 /// test programs' output is read.
 const TOOL_PATHS: &[&str] = &[
     "labs/src/cargo.rs",
-    "labs/src/signatures.rs",
     "labs/src/forbidden/",
     "labs/src/graded/",
     "labs/src/points/result.rs",
@@ -233,14 +232,12 @@ impl Kit {
         stubs.map(|(path, bytes)| (path.clone(), bytes.clone())).collect()
     }
 
-    /// Returns those of a submission's files that can change this part's results: all in the crates
-    /// of its [required files](StudentFiles::required_files). A function may call a helper in a
-    /// later part's file.
+    /// Returns those of a submission's files that [can change](StudentFiles::is_input) this part's
+    /// results.
     pub fn inputs_of(&self, lab: &str, files: &Files) -> Files {
-        let crate_of = |path: &str| path.split_once("/src/").map(|(folder, _)| folder.to_owned());
-        let crates: Vec<_> =
-            self.student_files.required_files(lab).into_iter().map(crate_of).collect();
-        files.clone().into_iter().filter(|(path, _)| crates.contains(&crate_of(path))).collect()
+        let mut inputs = files.clone();
+        inputs.retain(|path, _| self.student_files.is_input(lab, path));
+        inputs
     }
 
     /// Returns whether a part's solution is released, if `solved` is the last one that is.

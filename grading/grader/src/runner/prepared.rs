@@ -15,7 +15,6 @@ use crate::runner::time_budget::ReferenceTimes;
 use crate::runner::workshop::{CourseLimits, JUDGE, Product, SERVICE, Workshop};
 use anyhow::Context;
 use labs::error::CliError;
-use labs::files::Files;
 use labs::targets::Binary;
 use scenario::line::Listed;
 use serde::{Deserialize, Serialize};
@@ -244,16 +243,12 @@ fn build(
     folder: &Path,
     judge: Product<'_>,
 ) -> Result<Vec<Listed>, CliError> {
-    let build = workshop.build(kit, &Files::new(), judge)?;
-    if let Some(reason) = build.abort_reason {
-        return Err(CliError::failed(format!("cannot build the kit: {reason}")));
-    }
-
+    let programs = workshop.build_starter(kit, judge)?;
     let path = judge_file(folder, judge);
     let context = || format!("cannot write {}", folder.display());
     std::fs::create_dir_all(folder).with_context(context)?;
     let mut tests = Vec::new();
-    for binary in build.programs {
+    for binary in programs {
         tests.extend(binary.list()?);
         binary.copy_to(&path)?;
     }

@@ -19,16 +19,20 @@ use crate::runner::python;
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::test_runner;
 use crate::runner::time_budget::{ReferenceTimes, TimeBudget};
-use crate::runner::workshop::{BuildResult, Product, SERVICE, Workshop};
+use crate::runner::workshop::{Product, SERVICE, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
+use labs::graded::compile::Build;
+use labs::graded::search::Search;
 use labs::student_files::PYTHON_CORE;
 use labs::targets::Binary;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How much longer a submission in Python may take.
 const PYTHON_TIME_FACTOR: u32 = 5;
+/// How long the compiler may spend on rejecting combinations of a submission's files, per program.
+const MAX_SEARCH_TIME: Duration = Duration::from_secs(20 * 60);
 
 /// The student files of a submission, and what is known about them before the build.
 #[derive(Clone, Debug, Default)]
@@ -142,6 +146,8 @@ struct GradingContext<'a> {
     kit: &'a Kit,
     workshop: &'a Workshop,
     budget: TimeBudget<'a>,
+    /// The files that are held for review, each with the reason.
+    held_files: &'a BTreeMap<String, String>,
 }
 
 /// The results so far, and a callback for each new one.
@@ -226,7 +232,6 @@ impl Grader {
         if python_core.is_some() && workshop.limits.total_time.is_none() {
             budget = budget.extended(PYTHON_TIME_FACTOR);
         }
-        let context = &mut GradingContext { kit: &kit, workshop, budget };
         let mut results = Results { by_test: BTreeMap::new(), on_progress };
 
         // Leave out the files that are held for review, because the source check rejects them.
@@ -243,6 +248,7 @@ impl Grader {
             }
         }
 
+        let context = &mut GradingContext { kit: &kit, workshop, budget, held_files: &held_files };
         if let Some(source) = &python_core {
             let python_tests: Vec<&Test> =
                 runnable.extract_if(.., |test| kit.has_python_version(&test.part)).collect();
@@ -308,7 +314,7 @@ impl Grader {
         source: &[u8],
         on_result: &mut dyn FnMut(TestResult),
     ) -> Result<(), CliError> {
-        let GradingContext { kit, workshop, budget } = context;
+        let GradingContext { kit, workshop, budget, .. } = context;
         let command = match workshop.prepare_python(kit, source) {
             Ok(command) => command,
             Err(error) => {
@@ -341,44 +347,35 @@ impl Grader {
         files: &Files,
         on_result: &mut dyn FnMut(TestResult),
     ) -> Result<(), CliError> {
-        let GradingContext { kit, workshop, budget } = context;
-        if tests.is_empty() {
-            return Ok(());
-        }
+        let GradingContext { kit, workshop, held_files, ref mut budget } = *context;
+        let on_result = &mut |result| on_result(labs::graded::hold_at_stub(result, held_files));
+        let mut files = files.clone();
+        files.retain(|path, bytes| kit.starter.get(path) != Some(bytes));
+        let compiler = limited_compiler(workshop, kit, product);
+        let mut search = Search::new(&kit.student_files, &files, held_files, compiler);
 
-        let BuildResult { programs, compile_errors, abort_reason } =
-            workshop.build(kit, files, product)?;
-        if let Some(reason) = abort_reason {
-            report_ungraded(tests, &reason, on_result);
-            return Ok(());
-        }
-
-        // Report the tests that need a file that does not compile.
-        let mut runnable = Vec::new();
-        for test in tests {
-            match kit.student_files.first_problem(&test.part, &compile_errors) {
-                Some(error) => on_result(error.to_result(test)),
-                None => runnable.push(*test),
-            }
-        }
-        if runnable.is_empty() {
-            return Ok(());
-        }
-        let Some(program) = programs.first() else { return Ok(()) };
-
-        // Run the others, one part at a time. Whichever program contains student code runs in the
-        // sandbox.
-        let folder = workshop.empty_folder("programs")?;
-        let program = program.copy_to(&folder.join("program"))?;
         let judge = self.artifacts.judge_for(product);
         let timeout = workshop.limits.idle_timeout;
-        for tests in runnable.chunk_by(|previous, next| previous.part == next.part) {
-            let seeds = self.seeds.for_part(&tests[0].part);
-            if workshop.limits.is_apart(kit, &tests[0].part, seeds) {
+        for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
+            let part = &tests[0].part;
+            let build = search.build_part(part)?;
+            let Build::Built(programs) = &build else {
+                for result in tests.iter().filter_map(|test| build.blocked_result(test)) {
+                    on_result(result);
+                }
+                continue;
+            };
+            let Some(program) = programs.first() else { continue };
+
+            // Whichever program contains student code runs in the sandbox.
+            let program = workshop.install(program)?;
+            let seeds = self.seeds.for_part(part);
+            if workshop.limits.is_apart(kit, part, seeds) {
                 let cores = CoresProcess::start(&program, workshop)?;
                 run_apart(&judge, cores, tests, seeds, timeout, budget, on_result)?;
             } else {
-                let program = workshop.sandboxed(&program, &folder);
+                let folder = program.path().parent().expect("it has been installed in a folder");
+                let program = workshop.sandboxed(&program, folder);
                 test_runner::run(&program, tests, seeds, timeout, budget, |result| {
                     on_result(TestResult { apart: false, ..result });
                 })?;
@@ -416,11 +413,35 @@ impl Grader {
 
         let mut files = own_files.clone();
         files.extend(released);
-        self.run(context, SERVICE, &retries, &files, &mut |result| {
-            if result.status == Status::Passed {
-                results.record(TestResult { on_reference: true, ..result });
+        self.run(context, SERVICE, &retries, &files, &mut |retry| {
+            if let Some(failure) = results.by_test.remove(&retry.test) {
+                results.record(failure.or_on_reference(retry));
             }
         })
+    }
+}
+
+/// Returns a function that builds the product, until it has used up [`MAX_SEARCH_TIME`].
+fn limited_compiler(
+    workshop: &Workshop,
+    kit: &Kit,
+    product: Product<'_>,
+) -> impl FnMut(&Files) -> Result<Build<Vec<Binary>>, CliError> {
+    let mut spent = Duration::ZERO;
+    move |files| {
+        if spent > MAX_SEARCH_TIME {
+            return Ok(Build::Unknown(format!(
+                "The files do not compile together, and no combination with stubs was found within \
+                 {} minutes.",
+                MAX_SEARCH_TIME.as_secs() / 60
+            )));
+        }
+        let started_at = Instant::now();
+        let build = workshop.build(kit, files, product)?;
+        if let Build::Rejected(_) = build {
+            spent += started_at.elapsed();
+        }
+        Ok(build)
     }
 }
 

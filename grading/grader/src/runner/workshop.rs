@@ -5,9 +5,6 @@
 //!   for each submission; a full build takes ten times as long.
 //! - This is safe because no student code runs during the build: build scripts and procedural
 //!   macros are never taken from a submission.
-//!
-//! A file that does not compile is replaced by its stub and the build is retried, so a broken file
-//! affects only the labs that depend on it.
 
 use crate::grades::record::Seeds;
 use crate::people::Rubric;
@@ -19,14 +16,14 @@ use anyhow::Context;
 use labs::cargo;
 use labs::error::CliError;
 use labs::files::Files;
-use labs::graded::compile::{self, CompileError};
+use labs::graded::compile::{self, Build, CompileError};
 use labs::graded::lints;
 use labs::student_files::{PYTHON_CORE, PYTHON_DIR};
 use labs::targets::Binary;
+use labs::upgrade::kit_record;
 use raftlab_cargo::Failure;
 use serde::{Deserialize, Serialize};
 use starter::course::secret;
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -48,10 +45,14 @@ const INCREMENTAL_PACKAGES: [&str; 7] =
 /// crates, which gains nothing.
 const OPTIMIZED_PACKAGES: [&str; 3] = ["raft-labs", "scenario", "tokio"];
 
-/// A marker file indicating that a build in this workshop has succeeded.
-const BUILT_MARKER: &str = "used";
+/// The start of the name of a product's marker file, which says with which kit and compiler this
+/// workshop has last built it.
+const BUILT_MARKER: &str = "built";
 
-/// Time limit for the first build.
+/// What the paths of the secret tests' files contain.
+const SECRET_PATH: &str = "/tests/labs/secret";
+
+/// Time limit for a build that may include the dependencies.
 const FIRST_BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Time limit for a student's program. A program that produces no results is stopped much earlier.
@@ -180,28 +181,6 @@ impl<'a> Product<'a> {
     }
 }
 
-/// The result of a build.
-#[derive(Clone, Debug, Default)]
-pub struct BuildResult {
-    /// The programs.
-    pub programs: Vec<Binary>,
-    /// The files that did not compile, each with its first error.
-    pub compile_errors: BTreeMap<String, CompileError>,
-    /// The reason no programs were built even though the compiler reported no errors: it was killed
-    /// or it crashed.
-    pub abort_reason: Option<String>,
-}
-
-/// The result of one compiler run.
-enum CompileOutcome {
-    Built(Vec<Binary>),
-    /// The errors, with the files that contain them.
-    Errors(Vec<(String, CompileError)>),
-    Stopped(String),
-    /// Cargo failed, but not because of the code. This is what it printed.
-    Failed(String),
-}
-
 impl Workshop {
     /// Locks the course's first free workshop, or creates a new one.
     ///
@@ -265,61 +244,66 @@ impl Workshop {
         }
     }
 
+    /// Builds the product without any student's code.
+    ///
+    /// # Errors
+    /// Returns an error if it cannot be built.
+    pub fn build_starter(&self, kit: &Kit, product: Product<'_>) -> Result<Vec<Binary>, CliError> {
+        match self.build(kit, &Files::new(), product)? {
+            Build::Built(programs) => Ok(programs),
+            Build::Rejected(errors) => {
+                let what =
+                    if errors.iter().any(is_secret) { "a secret test" } else { "the starter" };
+                Err(CliError::failed(format!("{what} does not compile:\n{}", errors[0].full)))
+            }
+            Build::Unknown(reason) => {
+                Err(CliError::failed(format!("cannot build the kit: {reason}")))
+            }
+        }
+    }
+
     /// Copies these files into the starter, and builds the product.
     ///
     /// # Errors
-    /// Returns an error if the starter itself does not compile or cargo cannot be started.
+    /// Returns an error if cargo cannot be started.
     pub fn build(
         &self,
         kit: &Kit,
         files: &Files,
         product: Product<'_>,
-    ) -> Result<BuildResult, CliError> {
-        let mut files = files.clone();
-        let mut compile_errors = BTreeMap::new();
+    ) -> Result<Build<Vec<Binary>>, CliError> {
         let mut is_repaired = false;
-
         loop {
-            let errors = match self.try_build(kit, &files, product)? {
-                CompileOutcome::Built(programs) => {
-                    return Ok(BuildResult { programs, compile_errors, abort_reason: None });
-                }
-                CompileOutcome::Failed(reason) if !is_repaired => {
-                    if let Err(error) = self.repair(&reason) {
-                        note!("cannot repair the build: {error:#}");
-                    }
-                    is_repaired = true;
-                    continue;
-                }
-                CompileOutcome::Stopped(reason) | CompileOutcome::Failed(reason) => {
-                    return Ok(BuildResult {
-                        compile_errors,
-                        abort_reason: Some(reason),
-                        ..BuildResult::default()
-                    });
-                }
-                CompileOutcome::Errors(errors) => errors,
-            };
-
-            // Find the submitted files that cause the errors. If there are none, the kit is at
-            // fault.
-            let culprits = compile::culprits(&kit.student_files, &files, &errors, |path| {
-                kit.starter.get(path).cloned()
-            });
-            if culprits.is_empty() {
-                let first_error =
-                    errors.first().map(|(_, error)| error.full.clone()).unwrap_or_default();
-                let is_secret = errors.iter().any(|(path, _)| path.contains("/tests/labs/secret"));
-                let what = if is_secret { "a secret test" } else { "the starter" };
-                return Err(CliError::failed(format!("{what} does not compile:\n{first_error}")));
+            let output = self.try_build(kit, files, product)?;
+            let messages = String::from_utf8_lossy(&output.stdout);
+            if output.status.success() {
+                return Ok(Build::Built(programs(&messages)));
             }
 
-            // Build again with the starter's version of these files, so that the tests that do not
-            // need them can still run.
-            for (path, error) in culprits {
-                files.remove(&path);
-                compile_errors.insert(path, error);
+            // Students read the errors and reasons of builds with their files.
+            let mut errors = compile::errors(&messages);
+            let mut failure = describe_failure(product.subcommand(), &output);
+            let outcome = Outcome::from_status(output.status);
+            if !files.is_empty() && errors.iter().any(is_secret) {
+                let summary = "a secret test does not compile with this code".to_owned();
+                errors.retain(|error| !is_secret(error));
+                errors.push(CompileError { full: summary.clone(), summary });
+                failure = outcome.to_string();
             }
+
+            if !matches!(outcome, Outcome::Code(_)) {
+                return Ok(Build::Unknown(format!("The compiler did not finish: {failure}")));
+            }
+            if !errors.is_empty() {
+                return Ok(Build::Rejected(errors));
+            }
+            if is_repaired {
+                return Ok(Build::Unknown(format!("The build failed: {failure}")));
+            }
+            if let Err(error) = self.repair(&failure) {
+                note!("cannot repair the build: {error:#}");
+            }
+            is_repaired = true;
         }
     }
 
@@ -353,41 +337,27 @@ impl Workshop {
         )
     }
 
-    fn try_build(
-        &self,
-        kit: &Kit,
-        files: &Files,
-        product: Product<'_>,
-    ) -> Result<CompileOutcome, CliError> {
+    fn try_build(&self, kit: &Kit, files: &Files, product: Product<'_>) -> anyhow::Result<Output> {
         let mut tree = kit.starter.clone();
         tree.extend(secret::program_files(&kit.secret_tests));
         tree.extend(
             kit.cores.iter().chain(files).map(|(path, bytes)| (path.clone(), bytes.clone())),
         );
 
-        // The first build in a workshop includes all dependencies, and so may that of a new kit.
-        let marker = self.path.join(BUILT_MARKER);
-        let time = if marker.exists() && !files.is_empty() {
-            Limits::BUILD.time
-        } else {
-            FIRST_BUILD_TIMEOUT
-        };
+        // A product's first build includes its dependencies, as does that with a new kit or compiler.
+        let name = kit_record::hash(product.selection().join(" ").as_bytes());
+        let marker = self.path.join(format!("{BUILT_MARKER}-{name}"));
+        let setup = format!("{}\n{}", kit.version, self.toolchain.description);
+        let is_warm = std::fs::read_to_string(&marker).is_ok_and(|last| last == setup);
+        let time =
+            if is_warm && !files.is_empty() { Limits::BUILD.time } else { FIRST_BUILD_TIMEOUT };
 
         let output = self.compile(tree, product, time)?;
-        let messages = String::from_utf8_lossy(&output.stdout);
         if output.status.success() {
             // Without the marker the next build merely has a longer time limit.
-            let _ = File::create(marker);
-            return Ok(CompileOutcome::Built(programs(&messages)));
+            let _ = std::fs::write(marker, setup);
         }
-
-        let errors = compile::errors(&messages);
-        let failure = describe_failure(product.subcommand(), &output);
-        Ok(match Outcome::from_status(output.status) {
-            Outcome::Code(_) if !errors.is_empty() => CompileOutcome::Errors(errors),
-            Outcome::Code(_) => CompileOutcome::Failed(format!("The build failed: {failure}")),
-            _ => CompileOutcome::Stopped(format!("The compiler did not finish: {failure}")),
-        })
+        Ok(output)
     }
 
     /// Runs Cargo on this tree, and again as long as lints fail the build. All runs share `time`.
@@ -428,9 +398,21 @@ impl Workshop {
         files.insert(PYTHON_CORE.to_owned(), source.to_vec());
         let folder = self.empty_folder("python")?;
         labs::files::write(&files, &folder)?;
+        share(&folder).with_context(|| format!("cannot make {} readable", folder.display()))?;
 
         let scratch = self.empty_folder("python-root")?;
         python::command(&self.sandbox, &folder, self.run_limits(), &scratch)
+    }
+
+    /// Copies a program into an otherwise empty folder, where the sandbox's user can run it.
+    ///
+    /// # Errors
+    /// Returns an error if it cannot be copied.
+    pub fn install(&self, program: &Binary) -> Result<Binary, CliError> {
+        let folder = self.empty_folder("programs")?;
+        let program = program.copy_to(&folder.join("program"))?;
+        share(&folder).with_context(|| format!("cannot make {} readable", folder.display()))?;
+        Ok(program)
     }
 
     /// Returns the limits for a student's program.
@@ -470,6 +452,23 @@ impl Workshop {
             CliError::failed(format!("cannot recreate {}: {error}", folder.display()))
         })
     }
+}
+
+/// Returns whether an error quotes a secret test.
+fn is_secret(error: &CompileError) -> bool {
+    error.full.replace('\\', "/").contains(SECRET_PATH)
+}
+
+/// Lets the sandbox's user read a folder that the grader has just filled, whatever the umask.
+fn share(path: &Path) -> std::io::Result<()> {
+    #[cfg(unix)]
+    std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+    if path.is_dir() {
+        for entry in std::fs::read_dir(path)? {
+            share(&entry?.path())?;
+        }
+    }
+    Ok(())
 }
 
 /// Runs a program outside the sandbox. If it fails, the error has the program's own message.
