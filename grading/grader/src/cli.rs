@@ -176,6 +176,10 @@ pub struct CheckoutArguments {
     /// The student, as named in the grades.
     #[arg(value_name = "STUDENT")]
     pub student: String,
+    /// Use the version that counts for this part [default: the part with the first failure, or
+    /// else the last part].
+    #[arg(long, value_name = "PART")]
+    pub part: Option<String>,
     /// Output folder [default: the student's name].
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,

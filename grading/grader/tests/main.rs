@@ -15,5 +15,6 @@ mod selftest;
 mod solutions;
 mod staff;
 mod support;
+mod talks;
 mod term;
 mod time_budget;

@@ -2,11 +2,14 @@
 //! on the student's machine.
 
 use crate::cli::CheckoutArguments;
+use crate::commands::graded_code::{GradedCode, graded_result};
 use crate::commands::locked;
 use crate::disk::ensure_empty;
 use crate::grades::lookup;
 use crate::grades::record::TestResult;
+use crate::grades::row::Row;
 use crate::grades::store::Store;
+use crate::report::summary::file_name;
 use crate::runner::cargo_config::CargoConfig;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
@@ -28,29 +31,74 @@ use toml_edit::DocumentMut;
 /// Returns an error if the student is unknown or the folder is not empty.
 pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let student = lookup::student(&store, &arguments.student)?;
-    let folder = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&student.id));
-    ensure_empty(&folder, "Choose a different folder with --out, or delete it")?;
+    let row = lookup::row(&store, &arguments.student)?;
+    let part = match &arguments.part {
+        Some(part) => part.to_lowercase(),
+        None => default_part(&row)?.to_owned(),
+    };
     let kit = Kit::discover()?;
-    let parts: Vec<String> = student.parts.keys().cloned().collect();
+    let code = GradedCode::load(&store, &kit, &row, &part)?;
+    let folder = arguments.out.clone().unwrap_or_else(|| PathBuf::from(file_name(&row.student.id)));
+    ensure_empty(&folder, "Choose a different folder with --out, or delete it")?;
+
+    let parts: Vec<String> = row.student.parts.keys().cloned().collect();
     if !KitArtifacts::is_built(&kit, &parts) {
-        note!("the kit has changed since the last grading run; rebuilding it first");
+        note!("building the kit first");
         let sandbox = Sandbox::best().map_err(CliError::usage)?;
         KitArtifacts::for_parts(&kit, &Workshop::acquire(&kit.root, &sandbox)?, &parts)?;
     }
-    let mut files = store.load_graded_files(&student)?;
+
+    let mut files = code.files.clone();
     files.extend(starter::course::secret::program_files(&kit.secret_tests));
     create(&kit, files, &folder)?;
+    report(&row, &code, &folder);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the part whose failure `cargo grade show` prints, or else the last part.
+///
+/// # Errors
+/// Returns an error if no part has been graded.
+pub fn default_part(row: &Row) -> Result<&str, CliError> {
+    let mut parts = Vec::from_iter(&row.student.parts);
+    parts.retain(|(part, _)| graded_result(row, part).is_some());
+    let problem = row.student.first_problem();
+    let failed =
+        parts.iter().find(|(_, result)| problem.is_some_and(|test| result.results.contains(test)));
+    match failed.or(parts.last()) {
+        Some(&(part, _)) => Ok(part),
+        None => Err(CliError::usage(format!("{} has no graded submission", row.member.id))),
+    }
+}
+
+/// Says which version a checkout contains, and how to use it.
+fn report(row: &Row, code: &GradedCode<'_>, folder: &Path) {
+    let parts = row.student.parts.keys().map(String::as_str);
+    let (same, others): (Vec<&str>, Vec<&str>) = parts
+        .filter(|part| graded_result(row, part).is_some())
+        .partition(|part| row.student.parts[*part].files == code.result.files);
     say!(
-        "{} contains the starter code with the files submitted by {}.",
+        "{} contains the starter code with the files submitted by {} for {}.",
         folder.display(),
-        student.id
+        row.member.submission_for(code.part).unwrap_or(&row.member.id),
+        same.join(", ")
     );
-    if let Some(command) = student.first_problem().and_then(TestResult::replay_command) {
+    if let Some(first) = others.first() {
+        say!("Other files count for {}. To get those, use `--part {first}`.", others.join(", "));
+    }
+
+    let (_, held) = labs::graded::split_held(&code.files);
+    for reason in held.values() {
+        note!("the compiler runs outside the sandbox, so read this before you build: {reason}");
+    }
+    if let Some(command) = replay_command(code) {
         let folder = folder.to_string_lossy();
         say!("To reproduce the first failure:\n\n  cd {} && {command}", shell_word(&folder));
     }
-    Ok(ExitCode::SUCCESS)
+}
+
+fn replay_command(code: &GradedCode<'_>) -> Option<String> {
+    code.result.results.iter().filter(|test| test.counts()).find_map(TestResult::replay_command)
 }
 
 /// Creates a checkout of a student's files in which staff can run Cargo.

@@ -14,6 +14,7 @@ use crate::runner::workshop::{Product, SERVICE};
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use anyhow::Context;
 use labs::error::CliError;
+use labs::files::COPIES_DIR;
 use labs::student_files::PYTHON_CORE;
 use labs::targets::RESULTS_DIR_VAR;
 use raftlab_cargo::{Failure, target_dir, workspace_of};
@@ -80,7 +81,7 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
 
     // It may write its results. With `--apart`, it also creates the socket on which it listens.
     let mut writable = vec![results.clone()];
-    if let Some(folder) = option_value(arguments, "cores").and_then(Path::parent) {
+    if let Some(folder) = cores_socket(arguments).and_then(Path::parent) {
         writable.push(folder.to_owned());
     }
 
@@ -102,7 +103,8 @@ fn run_sandboxed(
     results: &Path,
 ) -> Result<ExitCode, CliError> {
     let mut command = Sandbox::best().map_err(CliError::usage)?.command(job);
-    for (name, value) in std::env::vars() {
+    for (name, value) in std::env::vars_os() {
+        let Some(name) = name.to_str() else { continue };
         if ENV_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && name != LAUNCHER_VAR {
             command.env(name, value);
         }
@@ -116,15 +118,16 @@ fn run_sandboxed(
     }
 }
 
-/// Returns the outermost workspace around this folder, short of the course. A checkout is usually
-/// inside the course, whose solution, seeds and grades must stay unreadable.
+/// Returns the checkout around this folder: the nearest workspace, or the one of which that is a
+/// copy. What surrounds a checkout must stay unreadable, because it may hold the solution, the seeds
+/// and the grades.
 fn checkout_root(current_dir: &Path) -> &Path {
-    current_dir
+    let mut workspaces = current_dir
         .ancestors()
         .take_while(|folder| !folder.join("grading/grader").is_dir())
-        .filter(|folder| folder.join("Cargo.lock").is_file())
-        .last()
-        .unwrap_or(current_dir)
+        .filter(|folder| folder.join("Cargo.lock").is_file());
+    let nearest = workspaces.next().unwrap_or(current_dir);
+    workspaces.next().filter(|outer| nearest.starts_with(outer.join(COPIES_DIR))).unwrap_or(nearest)
 }
 
 /// Creates the folder to which test programs write their results, and returns it.
@@ -144,11 +147,21 @@ fn option_value<'a>(arguments: &'a [OsString], option: &str) -> Option<&'a Path>
     arguments.get(index + 1).map(Path::new)
 }
 
+/// Returns the socket of a program that only runs cores. Elsewhere, `cores` can be a test filter.
+fn cores_socket(arguments: &[OsString]) -> Option<&Path> {
+    match arguments {
+        [option, command, socket] if option == "--raftlab" && command == "cores" => {
+            Some(Path::new(socket))
+        }
+        _ => None,
+    }
+}
+
 /// Returns whether a program runs Raft's scenarios, as opposed to its unit tests or only its cores.
 fn is_raft_test(program: &Path, arguments: &[OsString], current_dir: &Path) -> bool {
     let is_unit_test =
         program.file_name().is_some_and(|name| name.to_string_lossy().starts_with("raft-"));
-    current_dir.ends_with("raft") && !is_unit_test && option_value(arguments, "cores").is_none()
+    current_dir.ends_with("raft") && !is_unit_test && cores_socket(arguments).is_none()
 }
 
 /// Returns the judge for the package in `package_dir`. All judges are in the same folder as Raft's.
@@ -260,4 +273,28 @@ pub(crate) fn build_script(host: &str) -> String {
 
 fn grade_path() -> Result<String, CliError> {
     Ok(crate::sandbox::find_helper()?.to_string_lossy().into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{checkout_root, cores_socket};
+    use labs::files::{self, Files};
+    use std::ffi::OsString;
+
+    #[test]
+    fn a_workspace_around_a_checkout_is_not_part_of_it() {
+        let home = tempfile::tempdir().expect("a folder");
+        let locks = ["Cargo.lock", "ana/Cargo.lock", "ana/.copies/mutants/tree/Cargo.lock"];
+        let locks = Files::from(locks.map(|path| (path.to_owned(), Vec::new())));
+        files::write(&locks, home.path()).expect("the folder is writable");
+        for folder in ["ana", "ana/raft", "ana/.copies/mutants/tree/raft"] {
+            assert_eq!(checkout_root(&home.path().join(folder)), home.path().join("ana"));
+        }
+    }
+
+    #[test]
+    fn a_test_filter_is_not_taken_for_a_socket() {
+        assert!(cores_socket(&["--raftlab", "cores", "/run/s"].map(OsString::from)).is_some());
+        assert!(cores_socket(&["cores", "--nocapture"].map(OsString::from)).is_none());
+    }
 }

@@ -10,6 +10,7 @@ pub mod clone;
 pub mod diff;
 pub mod dry_run;
 pub mod example;
+pub mod graded_code;
 pub mod locked;
 pub mod regrade;
 pub mod release;

@@ -3,28 +3,32 @@
 //! The returned code is graded like any other submission, so any fix that passes the tests is
 //! accepted.
 
-mod returned;
+mod folders;
+pub mod returned;
 
 use crate::cli::ExamArguments;
+use crate::commands::graded_code::GradedCode;
 use crate::grades::gradebook::Row;
 use crate::grades::lookup;
+use crate::grades::record::Status;
 use crate::grades::store::Store;
 use crate::intake::CRATES_DIR;
-use crate::interview::{MAX_CHANGES, QuizGenerator, cache_key, student_seed, submitted_rows};
-use anyhow::Context;
+use crate::interview::{QuizGenerator, cache_key, folder_option, student_seed, submitted_rows};
+use crate::runner::kit::Kit;
+use crate::say::some_of;
+use anyhow::anyhow;
+use folders::{ANSWER_FILE, Folders, HEADER_PREFIX};
 use labs::cargo;
 use labs::error::CliError;
 use raftlab_cargo::Failure;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{ExitCode, Stdio};
 
 /// A checkout's cargo configuration, which contains the grader's settings.
 const CONFIG_FILE: &str = ".cargo/config.toml";
 /// The instructions for the student.
 const TASK_FILE: &str = "EXAM.md";
-/// The file in which the student describes the bug.
-const ANSWER_FILE: &str = "mistake.txt";
 /// The cargo configuration that points to the vendored crates. It works wherever the two folders
 /// are copied.
 const VENDOR_CONFIG: &str = "
@@ -51,14 +55,15 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
 
     let rows = submitted_rows(&store, &arguments.student, &part)?;
     let extra_minutes = extra_minutes(&store, arguments)?;
-    let exam = Exam::new(&store, &part, arguments)?;
+    let kit = Kit::discover()?;
+    let exam = Exam::new(&store, &kit, &part, arguments)?;
     let cargo_config = exam.cargo_config();
 
     let mut needs_crates = arguments.vendor;
     let mut fallbacks = Vec::new();
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
-        let folder = exam.out.join(id);
+        let folder = exam.folders.student(id);
 
         // Keep the folders of an earlier run of this command, and create the others.
         if folder.exists() {
@@ -66,8 +71,9 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
             note!("{} of {}: {id} already has a folder; keeping it", number + 1, rows.len());
         } else {
             note!("{} of {}: {id}", number + 1, rows.len());
-            if let Some(fallback) = exam.create_folder(row)? {
-                fallbacks.push(fallback);
+            if let Some(reason) = exam.create_folder(row)? {
+                say!("{id} gets {}: {reason:#}", exam.replacement());
+                fallbacks.push(id.as_str());
                 if !exam.is_released {
                     continue;
                 }
@@ -81,7 +87,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
 
         // All students share one copy of the crates.
         if needs_crates {
-            vendor(&folder, &exam.out.join(CRATES_DIR))?;
+            vendor(&folder, &exam.folders.out.join(CRATES_DIR))?;
             needs_crates = false;
         }
     }
@@ -109,44 +115,39 @@ struct Exam<'a> {
     store: &'a Store,
     part: &'a str,
     arguments: &'a ExamArguments,
-    generator: QuizGenerator,
-    /// The folder with one folder per student.
-    out: PathBuf,
-    /// The folder with the descriptions of the bugs.
-    solutions: PathBuf,
+    kit: &'a Kit,
+    generator: QuizGenerator<'a>,
+    folders: Folders,
     /// Whether the part's solution is released, so that it can replace a student's code.
     is_released: bool,
 }
 
-/// A student in whose own code no bug could be planted.
-struct Fallback {
-    id: String,
-    reason: anyhow::Error,
-}
-
 impl<'a> Exam<'a> {
-    /// Builds the program that plants bugs, and creates the output folders.
+    /// Creates the output folders.
     fn new(
         store: &'a Store,
+        kit: &'a Kit,
         part: &'a str,
         arguments: &'a ExamArguments,
     ) -> Result<Exam<'a>, CliError> {
-        let generator = QuizGenerator::new()?;
-        let out = std::path::absolute(&arguments.out)
-            .map_err(|error| write_error(&arguments.out, &error))?;
-        let solutions = solutions_folder(&out);
-        for folder in [&out, &solutions] {
+        let folders = Folders::new(&arguments.out).map_err(CliError::usage)?;
+        for folder in [&folders.out, &folders.solutions] {
             std::fs::create_dir_all(folder).map_err(|error| write_error(folder, &error))?;
         }
 
-        let is_released =
-            store.released_parts(&generator.kit.student_files)?.iter().any(|name| name == part);
-        Ok(Exam { store, part, arguments, generator, out, solutions, is_released })
+        let is_released = store.released_parts(&kit.student_files)?.iter().any(|name| name == part);
+        let generator = QuizGenerator::new(kit);
+        Ok(Exam { store, part, arguments, kit, generator, folders, is_released })
+    }
+
+    /// Names what a student gets if no bug can be planted in their own code.
+    fn replacement(&self) -> &'static str {
+        if self.is_released { "the released solution" } else { "no folder" }
     }
 
     /// Returns the cargo configuration for students: the starter's instead of the grader's.
     fn cargo_config(&self) -> String {
-        let mut config = match self.generator.kit.starter.get(CONFIG_FILE) {
+        let mut config = match self.kit.starter.get(CONFIG_FILE) {
             Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
             None => String::new(),
         };
@@ -156,78 +157,87 @@ impl<'a> Exam<'a> {
         config
     }
 
-    /// Returns the path of the file that describes a student's bug.
-    fn solution_path(&self, row: &Row) -> PathBuf {
-        self.solutions.join(format!("{}.txt", row.member.id))
-    }
-
-    /// Returns the first line of that file, which identifies what the exam was created from.
+    /// Returns the first line of a bug's description, which identifies the exam's inputs.
     fn solution_header(&self, row: &Row) -> String {
-        let key = cache_key(row, self.part, &self.generator.kit.version, self.arguments.seed);
-        format!("Made of {key}\n")
+        let key = cache_key(row, self.part, &self.kit.version, self.arguments.seed);
+        format!("{HEADER_PREFIX}{key}\n")
     }
 
     /// Fails if a student's existing folder belongs to a different exam.
     fn check_existing(&self, row: &Row) -> Result<(), CliError> {
-        let solution = std::fs::read_to_string(self.solution_path(row)).unwrap_or_default();
+        let solution =
+            std::fs::read_to_string(self.folders.solution(&row.member.id)).unwrap_or_default();
         if solution.starts_with(&self.solution_header(row)) {
             return Ok(());
         }
         Err(CliError::usage(format!(
             "{} was created for a different part, submission, kit or --seed. Choose a different \
              folder with --out, or delete it",
-            self.out.join(&row.member.id).display()
+            self.folders.student(&row.member.id).display()
         )))
     }
 
     /// Creates a student's folder with a planted bug. If their own code cannot be used, returns
     /// why. They then get the released solution, or no folder if there is none.
-    fn create_folder(&self, row: &Row) -> Result<Option<Fallback>, CliError> {
-        let Exam { store, part, generator, .. } = self;
+    fn create_folder(&self, row: &Row) -> Result<Option<anyhow::Error>, CliError> {
         let id = &row.member.id;
+        let folder = self.folders.student(id);
 
         // Work in a temporary folder, so that an interrupted command can resume.
-        let partial_folder = self.out.join(format!("{id}.part"));
+        let mut partial_folder = folder.clone();
+        partial_folder.as_mut_os_string().push(".part");
         if partial_folder.exists() {
             std::fs::remove_dir_all(&partial_folder)
                 .map_err(|error| write_error(&partial_folder, &error))?;
         }
 
-        let seed = student_seed(id, self.arguments.seed);
-        let own_code = generator.checkout(store, row)?;
-
         // Plant the bug in the student's own code, or else in the released solution.
+        let seed = student_seed(id, self.arguments.seed);
         let mut fallback = None;
-        let bug = match plant_bug(generator, &own_code, part, &partial_folder, seed)? {
+        let bug = match self.plant_in_own_code(row, &partial_folder, seed)? {
             Ok(bug) => bug,
-            Err(reason) => {
-                fallback = Some(Fallback { id: id.clone(), reason });
-                if !self.is_released {
-                    return Ok(fallback);
-                }
-                let solution = generator.checkout_solution(part)?;
-                plant_bug(generator, &solution, part, &partial_folder, seed)?
-                    .map_err(CliError::failed)?
+            Err(reason) if self.is_released => {
+                fallback = Some(reason);
+                self.generator.plant_bug_in_solution(self.part, &partial_folder, seed)?
             }
+            Err(reason) => return Ok(Some(reason)),
         };
 
-        write(&self.solution_path(row), &(self.solution_header(row) + &bug))?;
+        write(&self.folders.solution(id), &(self.solution_header(row) + &bug))?;
         write(&partial_folder.join(ANSWER_FILE), "")?;
-        let folder = self.out.join(id);
         std::fs::rename(&partial_folder, &folder).map_err(|error| write_error(&folder, &error))?;
         Ok(fallback)
     }
 
+    /// Returns the description of the planted bug, or why none can be planted.
+    fn plant_in_own_code(
+        &self,
+        row: &Row,
+        folder: &Path,
+        seed: u64,
+    ) -> Result<anyhow::Result<String>, CliError> {
+        let code = GradedCode::load(self.store, self.kit, row, self.part)?;
+
+        // `hunt` tries fewer seeds than the grader. A bug that it misses would cost the student
+        // the exam's points, even with the planted one fixed.
+        for test in &code.result.results {
+            if test.status == Status::Failed && !row.rubric.secret.contains(&test.test) {
+                return Ok(Err(anyhow!("their code fails {}", test.test)));
+            }
+        }
+        self.generator.plant_bug(&code, folder, seed)
+    }
+
     /// Tells the instructor what was created, and what to do next.
-    fn report(&self, student_count: usize, fallbacks: &[Fallback]) {
+    fn report(&self, student_count: usize, fallbacks: &[&str]) {
         let part = self.part;
-        let out_path = self.out.display();
+        let out_path = self.folders.out.display();
         let without_folder = if self.is_released { 0 } else { fallbacks.len() };
         say!(
             "{out_path} contains {} student folders, each with instructions in {TASK_FILE}. {} \
              describes the bugs; do not distribute it.",
             student_count - without_folder,
-            self.solutions.display()
+            self.folders.solutions.display()
         );
         if self.arguments.vendor {
             say!(
@@ -235,26 +245,25 @@ impl<'a> Exam<'a> {
                  the student's folder."
             );
         }
-        say!("To grade the returned folders:\n\n  cargo grade exam {part} --returned FOLDER");
+        let out = folder_option("--out", &self.arguments.out, "exam");
+        let grades = folder_option("--grades", &self.store.path, "grades");
+        say!(
+            "To grade the returned folders:\n\n  cargo grade exam {part} --returned \
+             FOLDER{out}{grades}"
+        );
 
-        let replacement = if self.is_released { "the released solution" } else { "no folder" };
-        for Fallback { id, reason } in fallbacks {
-            say!("{id} gets {replacement}: {reason:#}");
+        if !fallbacks.is_empty() {
+            let students = some_of(fallbacks, "students");
+            say!("\nThe code of {students} could not be used, so they get {}.", self.replacement());
         }
         if without_folder > 0 {
             say!(
                 "Their exams would contain the solutions up to {part}, which are not released. To \
-                 hand those out, run `cargo grade release {part}` and then this command again."
+                 hand those out, run `cargo grade release {part}{grades}` and then this command \
+                 again."
             );
         }
     }
-}
-
-/// Returns the folder that holds the bug descriptions. It is not given to students.
-fn solutions_folder(out: &Path) -> PathBuf {
-    let mut name = out.as_os_str().to_owned();
-    name.push("-solutions");
-    name.into()
 }
 
 fn write(path: &Path, text: &str) -> Result<(), CliError> {
@@ -294,27 +303,4 @@ fn vendor(workspace: &Path, crates: &Path) -> Result<(), CliError> {
     }
     let failure = Failure::new(&cargo, output.status, &output.stderr);
     Err(CliError::failed(format!("cannot copy the crates: {failure}\nFix this, or omit --vendor")))
-}
-
-/// Plants a bug in a copy of the code at `checkout`. Returns a description of the bug, or the
-/// reason no bug could be planted.
-fn plant_bug(
-    generator: &QuizGenerator,
-    checkout: &Path,
-    part: &str,
-    folder: &Path,
-    seed: u64,
-) -> Result<anyhow::Result<String>, CliError> {
-    let folder = folder.to_string_lossy();
-    let seed = seed.to_string();
-    let arguments = [part, "--folder", &folder, "--seed", &seed, "--changes", MAX_CHANGES];
-    let planted = generator.run(&generator.hunt, &arguments, checkout)?;
-    if let Err(error) = planted.result {
-        return Ok(Err(error));
-    }
-
-    // A failure is fatal from here on. The folder exists, so the solution cannot replace it.
-    let revealed = generator.run(&generator.hunt, &[part, "--reveal"], checkout)?;
-    revealed.result.context("cannot describe the planted bug")?;
-    Ok(Ok(revealed.stdout))
 }

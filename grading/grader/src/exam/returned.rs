@@ -4,19 +4,23 @@
 //! fix. The folders are graded like a class, into a separate grades folder. A student whose code
 //! passes every test gets the exam's points as a manual adjustment in the course's grades.
 
-use super::{ANSWER_FILE, solutions_folder};
+use super::folders::{ANSWER_FILE, Folders, HEADER_PREFIX};
 use crate::cli::{ExamArguments, RunArguments};
 use crate::commands::class;
-use crate::grades::gradebook::Gradebook;
-use crate::grades::lookup;
-use crate::grades::record::{Status, format_points};
+use crate::grades::gradebook::{Gradebook, Member};
+use crate::grades::record::{PartResult, Status, format_points};
 use crate::grades::store::Store;
+use crate::intake::{self, Submission};
+use crate::interview::folder_option;
 use crate::naming;
-use crate::people::{self, Adjustment, Adjustments};
-use crate::report::summary;
+use crate::people::{self, Adjustment, Adjustments, Index};
+use crate::report::summary::{self, file_name};
 use crate::runner::kit::Kit;
+use crate::say::some_of;
+use crate::text::single_line;
 use labs::error::CliError;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::process::ExitCode;
 
 /// The prefix of the adjustment reason for exam points, used to find existing exam adjustments.
@@ -30,119 +34,222 @@ pub(super) fn main(
     arguments: &ExamArguments,
 ) -> Result<ExitCode, CliError> {
     let points = people::parse_points(&arguments.points).map_err(CliError::usage)?;
-    let solutions = solutions_folder(&arguments.out);
-    // Exam code differs from the submissions, so its results are stored in a separate folder.
-    let grades = grades_folder(&solutions);
+    let folders = Folders::new(&arguments.out).map_err(CliError::usage)?;
+    check_part(&folders, &members(store)?, part)?;
 
     // Grade without the course's rules. Its deadlines have passed, its secret tests are not in the
     // exam folder, and a test that it drops may be the only one that finds the planted bug.
     let kit = Kit::discover()?.without_course()?;
+    kit.student_files.position(part).map_err(CliError::usage)?;
     let run = RunArguments {
         class: returned_dir.to_owned(),
-        out: grades.clone(),
+        out: folders.grades,
         part: vec![part.to_owned()],
         ..RunArguments::default()
     };
     let _ = class::grade(kit, &run)?;
 
-    // Award the points to each student whose code passes all tests.
-    let mut ungraded_count = 0;
     say!("");
-    for row in Gradebook::load(&Store::open(&grades)?)?.rows {
-        let id = &row.member.id;
-        let student = match lookup::row(store, id) {
-            Ok(course_row) => course_row.member.id,
-            Err(error) => {
-                note!("{error}");
-                continue;
-            }
-        };
-        let Some(result) = row.student.parts.get(part) else { continue };
-        if result.has_ungraded_tests() {
-            say!(
-                "{student}: not graded yet; see `cargo grade show {id} --grades {}`",
-                grades.display()
-            );
-            ungraded_count += 1;
-            continue;
-        }
-        let first_failure = result.results.iter().find(|test| test.status != Status::Passed);
-        let (awarded, verdict) = match first_failure {
-            None => (points, "the bug is fixed".to_owned()),
-            Some(test) => (0.0, format!("{} still fails", test.test)),
-        };
-        award_points(store, &student, part, awarded, &verdict)?;
-        say!("{student}: {} points, {verdict}", format_points(awarded));
-        print_answer(returned_dir, &solutions, id)?;
-    }
-
-    summary::write(store)?;
-    if ungraded_count > 0 {
-        say!(
-            "\nNot graded: {ungraded_count}. Settle them with `cargo grade settle`, then run this \
-             command again."
-        );
-    }
+    award_points(store, part, returned_dir, &arguments.out, points)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints a student's description of the bug next to the lines that were actually changed.
-fn print_answer(returned_dir: &Path, solutions: &Path, id: &str) -> Result<(), CliError> {
-    let path = naming::find_file(&returned_dir.join(id), ANSWER_FILE).map_err(CliError::usage)?;
-    if let Some(path) = path
-        && let Ok(answer) = tracecheck::text::read(path)
-        && !answer.trim().is_empty()
-    {
-        say!("  their answer: {}", answer.trim());
-    }
+fn members(store: &Store) -> Result<Vec<Member>, CliError> {
+    Ok(Gradebook::load(store)?.rows.into_iter().map(|row| row.member).collect())
+}
 
-    let solution = tracecheck::text::read(solutions.join(format!("{id}.txt"))).unwrap_or_default();
-    for line in solution.lines().filter(|line| is_changed(line)) {
-        say!("  {}", line.trim_start());
+/// Fails if the exam has bugs only in other parts. This part's tests could pass without any fix.
+fn check_part(folders: &Folders, class: &[Member], part: &str) -> Result<(), CliError> {
+    let mut planted = BTreeSet::new();
+    for member in class {
+        let solution = tracecheck::text::read(folders.solution(&member.id)).unwrap_or_default();
+        let inputs = solution.strip_prefix(HEADER_PREFIX).unwrap_or_default();
+        planted.extend(inputs.split_whitespace().next().map(str::to_owned));
+    }
+    match planted.first() {
+        Some(other) if !planted.contains(part) => Err(CliError::usage(format!(
+            "cannot grade {part}: {} describes an exam about {other}. Name that part, or another \
+             exam's folder with --out",
+            folders.solutions.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// A returned exam that has results.
+struct Returned<'a> {
+    submission: &'a Submission,
+    result: &'a PartResult,
+}
+
+/// Gives the points to each student whose returned code has passed all tests. `out` is the folder
+/// that was handed out.
+///
+/// # Errors
+/// Returns an error if the exams have not been graded, or a file cannot be read or written.
+pub fn award_points(
+    store: &Store,
+    part: &str,
+    returned_dir: &Path,
+    out: &Path,
+    points: f64,
+) -> Result<(), CliError> {
+    let folders = Folders::new(out).map_err(CliError::usage)?;
+    let class = members(store)?;
+    let submissions = intake::find(returned_dir).map_err(CliError::usage)?.submissions;
+    let results = Gradebook::load(&Store::open(&folders.grades)?)?;
+    let exams = match_exams(&class, &submissions, &results, part);
+    let earlier = Adjustments::load(&store.path).map_err(CliError::usage)?;
+
+    let mut new = Vec::new();
+    let mut missing = Vec::new();
+    let mut ungraded = Vec::new();
+    for (position, Member { id, .. }) in class.iter().enumerate() {
+        match exams.get(&position).map(Vec::as_slice) {
+            None if folders.solution(id).is_file() => missing.push(id),
+            None => {}
+            Some([exam]) if exam.result.has_ungraded_tests() => ungraded.push(&exam.submission.id),
+            Some([exam]) => {
+                new.extend(judge(id, part, exam.result, points, &earlier));
+                print_answer(exam.submission, &folders.solution(id));
+            }
+            Some(several) => {
+                let paths = several.iter().map(|exam| exam.submission.path.to_string_lossy());
+                let paths = Vec::from_iter(paths).join(" and ");
+                say!("{id}: no points yet, because they returned {paths}. Remove all but one.");
+            }
+        }
+    }
+    for adjustment in new {
+        Adjustments::append(&store.path, adjustment).map_err(CliError::usage)?;
+    }
+    summary::write(store)?;
+
+    if !missing.is_empty() {
+        say!("\n{} has no exam from {}.", returned_dir.display(), some_of(&missing, "students"));
+    }
+    if let Some(first) = ungraded.first() {
+        say!(
+            "\nNot graded: {}. See `cargo grade show {first}{grades}`, decide with `cargo grade \
+             settle {first} grade{grades}` or `zero`, and run this command again.",
+            some_of(&ungraded, "exams"),
+            grades = folder_option("--grades", &folders.grades, "grades")
+        );
     }
     Ok(())
 }
 
-/// Adds these points, unless the student already has points from this exam. If an earlier run
-/// awarded a different number, an instructor has to decide which one counts.
-fn award_points(
-    store: &Store,
+/// Returns each student's exams, by position in `class`. Names the exams that count for nobody.
+fn match_exams<'a>(
+    class: &[Member],
+    submissions: &'a [Submission],
+    results: &'a Gradebook,
+    part: &str,
+) -> BTreeMap<usize, Vec<Returned<'a>>> {
+    let index = Index::new(&Vec::from_iter(class.iter().map(Member::person)));
+    let folder_names = Vec::from_iter(class.iter().map(|member| file_name(&member.id)));
+
+    let mut exams: BTreeMap<usize, Vec<Returned<'_>>> = BTreeMap::new();
+    let mut unmatched = Vec::new();
+    for submission in submissions {
+        let mut rows = results.rows.iter();
+        let row = rows.find(|row| row.member.submission_for(part) == Some(&submission.id));
+
+        // The name under which a folder was handed out is certain. A submission's ID is not: it is
+        // the same for `ana.b` and `ana-b`.
+        let names = submission.submitters.iter().flat_map(|identity| &identity.identifiers);
+        let mut owners: BTreeSet<usize> =
+            names.filter_map(|name| folder_names.iter().position(|own| own == name)).collect();
+        if owners.is_empty() {
+            for identity in &submission.submitters {
+                owners.extend(index.find(submission.platform, identity).unwrap_or_default());
+            }
+        }
+        // A class list next to the exams, or the platform's name for the lab's submission, may help.
+        if owners.is_empty()
+            && let Some(row) = row
+        {
+            owners.extend((0..class.len()).filter(|position| {
+                let member = &class[*position];
+                member.id == row.member.id || member.submission == row.member.submission
+            }));
+        }
+
+        if let [owner] = Vec::from_iter(owners)[..]
+            && let Some(result) = row.and_then(|row| row.student.parts.get(part))
+        {
+            exams.entry(owner).or_default().push(Returned { submission, result });
+        } else {
+            unmatched.push(submission.path.to_string_lossy());
+        }
+    }
+
+    if !unmatched.is_empty() {
+        note!(
+            "no points were given for {}: an exam must belong to exactly one student. Name each \
+             after its student's ID, and run this command again",
+            some_of(&unmatched, "exams")
+        );
+    }
+    exams
+}
+
+/// Prints a student's result, and returns the adjustment for it unless they already have one. If an
+/// earlier run awarded a different number of points, an instructor has to decide which one counts.
+fn judge(
     id: &str,
     part: &str,
-    points: f64,
-    verdict: &str,
-) -> Result<(), CliError> {
-    let new = Adjustment {
+    result: &PartResult,
+    max_points: f64,
+    earlier: &Adjustments,
+) -> Option<Adjustment> {
+    let (points, verdict) = match result.results.iter().find(|test| test.status != Status::Passed) {
+        None => (max_points, "the bug is fixed".to_owned()),
+        Some(test) => (0.0, format!("{} still fails", test.test)),
+    };
+    let previous =
+        earlier.for_id(id).find(|old| old.part == part && old.reason.starts_with(REASON_PREFIX));
+
+    match previous {
+        Some(old) if old.points != points => say!(
+            "{id}: {verdict}, but the {} points from an earlier run still count. To give {}, edit \
+             adjustments.toml",
+            format_points(old.points),
+            format_points(points)
+        ),
+        _ => say!("{id}: {} points, {verdict}", format_points(points)),
+    }
+    previous.is_none().then(|| Adjustment {
         id: id.to_owned(),
         part: part.to_owned(),
         points,
         reason: format!("{REASON_PREFIX}{verdict}"),
         date: None,
-    };
-    let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?;
-    let previous = adjustments
-        .for_id(id)
-        .find(|existing| existing.part == part && existing.reason.starts_with(REASON_PREFIX));
-    if let Some(previous) = previous {
-        if previous.points != points {
-            note!(
-                "{id} already has {} points from this exam. They are unchanged; edit \
-                 adjustments.toml to change them",
-                format_points(previous.points)
-            );
-        }
-        return Ok(());
+    })
+}
+
+/// Prints a student's description of the bug next to the lines that were actually changed.
+fn print_answer(submission: &Submission, solution: &Path) {
+    match read_answer(&submission.path) {
+        Some(answer) if answer.trim().is_empty() => say!("  their {ANSWER_FILE} is empty"),
+        Some(answer) => say!("  their answer: {}", single_line(answer.trim())),
+        None => say!("  for their answer, look for {ANSWER_FILE} in {}", submission.path.display()),
     }
-    Adjustments::append(&store.path, new).map(drop).map_err(CliError::usage)
+
+    let Ok(description) = tracecheck::text::read(solution) else {
+        say!("  cannot read {}; check that they were given a bug", solution.display());
+        return;
+    };
+    for line in
+        description.lines().filter(|line| line.starts_with("  -") || line.starts_with("  +"))
+    {
+        say!("{line}");
+    }
 }
 
-/// Returns the exam results folder, which is next to the solutions.
-fn grades_folder(solutions: &Path) -> PathBuf {
-    let name = solutions.to_string_lossy();
-    format!("{}-grades", name.trim_end_matches("-solutions")).into()
-}
-
-/// Returns whether this diff line is an addition or a removal.
-fn is_changed(line: &str) -> bool {
-    line.trim_start().starts_with(['-', '+'])
+/// Returns `None` unless the exam is a folder with one readable answer. A link could point to any
+/// of the instructor's files.
+fn read_answer(folder: &Path) -> Option<String> {
+    let path = naming::find_file(folder, ANSWER_FILE).ok()??;
+    if path.is_symlink() { None } else { tracecheck::text::read(path).ok() }
 }

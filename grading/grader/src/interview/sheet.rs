@@ -1,19 +1,22 @@
-//! The examiner's interview sheet for one student. Each question comes with a collapsible answer.
+//! The examiner's interview sheet for one student. On screen, each question has a collapsible answer.
+//! On paper, the answers start a new page, so that the student can be shown the questions.
 
-use super::{Question, Task};
+use super::question::{Question, Task};
 use crate::grades::gradebook::Row;
 use crate::html::Html;
 use crate::page::{caveats, page};
 use labs::files::Files;
+use scenario::shell_word;
 
 /// Additional styles for the sheet.
 const STYLE: &str = "<style>
 section { break-inside: avoid; margin-top: 22px; }
 details { margin-top: 8px; }
 .code pre, .screen pre { white-space: pre-wrap; }
-.code { break-before: page; }
+h1, .answers, .code { break-before: page; }
 .room { height: 60px; }
-@media print { details > * { display: block; } .screen { display: none; } }
+@media screen { .answers { display: none; } }
+@media print { details, .screen { display: none; } }
 </style>";
 
 /// Escapes text, and formats what is between backticks as code.
@@ -37,12 +40,14 @@ pub(super) struct Sheet<'a> {
     pub(super) is_released: bool,
     /// The code that the questions can depend on.
     pub(super) code: Files,
+    /// What suggested commands need to find the grades folder.
+    pub(super) grades_option: String,
 }
 
 impl Sheet<'_> {
     pub(super) fn html(&self) -> String {
         let member = &self.row.member;
-        let title = format!("{}: questions about {}", member.name_or_id(), self.part);
+        let title = format!("{}: questions about {}", member.display_name(), self.part);
 
         let mut body = html!(
             "{}\n<h1>{}</h1>\n<p>Allow five to ten minutes. Show the student the questions and \
@@ -53,19 +58,34 @@ impl Sheet<'_> {
             &title
         );
         body += caveats(&self.row.caveats);
-        body += self.solution_notice();
+        body += html!("<div class=\"screen\">{}</div>\n", self.solution_notice());
         body += self.question_sections();
         if let Some(task) = self.task {
             body += task_section(task);
         }
+        body += self.printed_answers();
         body += html!(
             "<p>To record the result without changing points, visible only to you and the student, \
-             run:</p>\n<pre>cargo grade adjust {} {} +0 --why 'interview: …'</pre>\n",
-            &member.id,
-            self.part
+             run:</p>\n<pre>cargo grade adjust {} {} +0 --why 'interview: …'{}</pre>\n",
+            shell_word(&member.id).into_owned(),
+            self.part,
+            &self.grades_option
         );
         body += self.listings();
         page(&title, body)
+    }
+
+    /// Returns the pages that are only for the examiner.
+    fn printed_answers(&self) -> Html {
+        let mut html = html!("<h2>Answers for {}</h2>\n", self.row.member.display_name());
+        html += self.solution_notice();
+        for (number, question) in (1..).zip(self.questions.iter().flatten()) {
+            html += html!("<section>\n<h3>{}</h3>\n{}</section>\n", number, answer(question));
+        }
+        if let Some(task) = self.task {
+            html += html!("<section>\n<h3>A change</h3>\n{}</section>\n", task_answer(task));
+        }
+        html!("<div class=\"answers\">\n{}</div>\n", html)
     }
 
     /// Tells the examiner if the student's code is the reference solution.
@@ -82,8 +102,9 @@ impl Sheet<'_> {
             html!(
                 "<p><strong>This part is identical to the reference solution, which the course has \
                  not released.</strong> Ask the student how they arrived at it. If you did hand it \
-                 out, run <code>cargo grade release {}</code>.</p>\n",
-                self.part
+                 out, run <code>cargo grade release {}{}</code>.</p>\n",
+                self.part,
+                &self.grades_option
             )
         }
     }
@@ -98,15 +119,15 @@ impl Sheet<'_> {
             Err(error) => html!(
                 "<p>There are no questions: {}. Ask what the student tried, and what the last \
                  failing test reports.</p>\n",
-                format!("{error:#}")
+                format!("{error:#}").trim_end_matches('.')
             ),
         }
     }
 
     /// Returns the code with line numbers, because the student's own copy may have changed since.
-    /// Only the files that the questions name are printed on paper.
+    /// Only the files that the questions name are printed on paper, or all if there are no questions.
     fn listings(&self) -> Html {
-        let Ok(questions) = &self.questions else { return Html::default() };
+        let questions = self.questions.as_deref().unwrap_or_default();
 
         // Collect the file names in locations such as `election.rs:12`, which choices can be too.
         let choices =
@@ -120,7 +141,8 @@ impl Sheet<'_> {
         let mut html = Html::default();
         for (path, bytes) in &self.code {
             let file_name = path.rsplit('/').next().unwrap_or(path);
-            let class = if named_files.contains(&file_name) { "code" } else { "screen" };
+            let is_printed = questions.is_empty() || named_files.contains(&file_name);
+            let class = if is_printed { "code" } else { "screen" };
             html += html!("<div class=\"{}\"><h2>{}</h2>\n<pre>\n", class, path);
             for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
                 html += html!("{:>4}  {}\n", number, line);
@@ -135,12 +157,15 @@ fn task_section(task: &Task) -> Html {
     html!(
         "<section>\n<h2>A change</h2>\n<p>{} Where would you change your code, and what could \
          break?</p>\n\
-         <details><summary>A good answer</summary>\n<p>{}</p>\n<p>{}</p>\n</details>\n\
+         <details><summary>A good answer</summary>\n{}</details>\n\
          <div class=\"room\"></div>\n</section>\n",
-        &task.task,
-        &task.location,
-        &task.risks
+        render_inline_code(&task.task),
+        task_answer(task)
     )
+}
+
+fn task_answer(task: &Task) -> Html {
+    html!("<p>{}</p>\n<p>{}</p>\n", &task.location, &task.risks)
 }
 
 /// Returns nothing for a question without a diagram.
@@ -149,34 +174,29 @@ fn render_diagram(text: &str) -> Html {
 }
 
 fn question_section(number: usize, question: &Question) -> Html {
-    let Question {
-        test,
-        seed,
-        diagram_before: before,
-        text,
-        choices,
-        correct_choice: correct_index,
-        diagram_after: after,
-        lines,
-        source,
-    } = question;
-
     let mut html = html!(
         "<section>\n<h2>{}</h2>\n{}<p>{}</p>\n<ol>\n",
         number,
-        render_diagram(before),
-        render_inline_code(text)
+        render_diagram(&question.diagram_before),
+        render_inline_code(&question.text)
     );
-    for choice in choices {
+    for choice in &question.choices {
         html += html!("<li>{}</li>\n", render_inline_code(&choice.text));
     }
+    html!(
+        "{}</ol>\n<details><summary>Answer</summary>\n{}</details>\n\
+         <div class=\"room\"></div>\n</section>\n",
+        html,
+        answer(question)
+    )
+}
 
-    html += html!(
-        "</ol>\n<details><summary>Answer</summary>\n<p>Choice {} is correct.</p>\n",
-        correct_index + 1
-    );
-    html += render_diagram(after);
-    for (number, choice) in (1..).zip(choices).filter(|(number, _)| *number != correct_index + 1) {
+fn answer(question: &Question) -> Html {
+    let Question { test, seed, choices, lines, source, .. } = question;
+    let correct = question.correct_choice + 1;
+    let mut html = html!("<p>Choice {} is correct.</p>\n", correct);
+    html += render_diagram(&question.diagram_after);
+    for (number, choice) in (1..).zip(choices).filter(|(number, _)| *number != correct) {
         html += html!("<p>{} {}</p>\n", number, render_inline_code(&choice.reason));
     }
 
@@ -192,5 +212,5 @@ fn question_section(number: usize, question: &Question) -> Html {
             seed
         );
     }
-    html!("{}</p>\n</details>\n<div class=\"room\"></div>\n</section>\n", html)
+    html!("{}</p>\n", html)
 }

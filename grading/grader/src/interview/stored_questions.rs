@@ -5,9 +5,10 @@
 //! the questions and of a *key* that identifies their inputs, so a stale or damaged file is
 //! ignored.
 
-use super::{Question, QuestionKey};
+use super::question::{Question, QuestionKey};
 use crate::grades::gradebook::Row;
 use crate::grades::store::{Store, hash};
+use crate::report::summary::file_name;
 use anyhow::Context;
 use labs::error::CliError;
 use labs::files::Files;
@@ -17,14 +18,9 @@ use std::path::{Path, PathBuf};
 /// The folder next to the sheets that holds one question file per student.
 const FOLDER: &str = "questions";
 
-/// Returns the cache key for a student's questions: the part, the submission, the kit and the seed.
+/// Returns the cache key for a student's questions: the part, its version, the kit and the seed.
 pub(crate) fn cache_key(row: &Row, part: &str, kit: &str, seed: u64) -> String {
-    let parts = row
-        .student
-        .parts
-        .iter()
-        .map(|(part, result)| (part.clone(), result.files.clone().into_bytes()));
-    format!("{part} {} {kit} {seed}", hash(&parts.collect::<Files>()))
+    format!("{part} {} {kit} {seed}", row.student.parts[part].files)
 }
 
 /// One student's entry in the cache.
@@ -132,7 +128,7 @@ fn checksum(key: &str, questions: &str) -> String {
 }
 
 fn cache_path(out: &Path, id: &str) -> PathBuf {
-    out.join(FOLDER).join(id)
+    out.join(FOLDER).join(file_name(id))
 }
 
 #[cfg(test)]
