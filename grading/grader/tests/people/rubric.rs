@@ -1,8 +1,10 @@
 //! Tests of `rubric.toml`.
 
-use crate::support::{error_message, listed_test};
+use crate::intake::assert_note;
+use crate::support::{error_message, kit, listed_test, temp_dir, write_file};
 use grader::people::Rubric;
 use scenario::line::Listed;
+use starter::course::Course;
 
 fn tests() -> Vec<Listed> {
     let tests = [
@@ -45,6 +47,31 @@ fn the_documented_example_is_valid() {
     assert_eq!(test_points, [10.0, 11.67, 23.33, 5.0]);
     let saved = serde_json::to_string(&rubric).expect("the rubric is serializable");
     assert_eq!(serde_json::from_str::<Rubric>(&saved).expect("the data is readable"), rubric);
+}
+
+#[test]
+fn points_that_no_test_can_earn_have_a_note() {
+    let tests = [listed_test("lab2a_01_first", 10), listed_test("lab2a_02_deducts", 0)];
+    for (text, worth) in
+        [("[points]\nlab2a_01_first = 4", 4), ("dropped = ['lab2a_01_first']\n[points]", 0)]
+    {
+        let notes = Rubric::parse(&format!("{text}\nlab2a = 9"), &tests).expect(text).notes;
+        assert_note(&notes, &format!("lab2a is worth {worth} points instead of 9"));
+    }
+}
+
+#[test]
+fn a_labs_deadline_that_replaces_a_parts_has_a_note() {
+    let own = "lab2a = 2026-10-01T12:00:00Z";
+    let course = Course::parse(&format!("[deadline]\n{own}"), &kit().student_files, tests());
+    let course = course.expect("it is valid");
+    let folder = temp_dir();
+    let path = folder.path().join("rubric.toml");
+    for (repeated, count) in [("", 1), (own, 0)] {
+        write_file(&path, format!("[deadline]\nlab2 = 2026-10-17T12:00:00Z\n{repeated}"));
+        let notes = course.rubric_for(&tests(), Some(&path)).expect("it is valid").notes;
+        assert_eq!(notes.iter().filter(|note| note.contains("sets for lab2a")).count(), count);
+    }
 }
 
 #[test]

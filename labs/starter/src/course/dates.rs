@@ -125,6 +125,15 @@ pub enum Order {
     MonthFirst,
 }
 
+impl fmt::Display for Order {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Order::DayFirst => "day first",
+            Order::MonthFirst => "month first",
+        })
+    }
+}
+
 impl Order {
     /// Returns the order that some of a table's dates show, unless others contradict it.
     pub fn shown_by<'a>(cells: impl Iterator<Item = &'a str>) -> Option<Order> {
@@ -219,7 +228,9 @@ impl<'a> Fields<'a> {
 
     /// Adds a time of day, and whatever is attached to it, as in `2026-10-01T23:59Z` or `11:59pm`.
     fn add_clock(&mut self, word: &'a str) -> Result<(), DateError> {
-        if let Some((day, time)) = word.split_once(['T', 't']) {
+        if let Some((day, time)) = word.split_once(['T', 't'])
+            && !day.contains(':')
+        {
             self.add(day)?;
             return self.add(time);
         }
@@ -254,6 +265,10 @@ impl<'a> Fields<'a> {
             }
             _ if word.contains('/') => {
                 set(&mut self.zone, TimeZone::get(word).map_err(|_| unknown_word_error())?)
+            }
+            // Before the date and the time, `am` is German for "on".
+            "am" if self.clock.is_none() && self.date.is_none() && self.numbers.is_empty() => {
+                Ok(())
             }
             meridiem @ ("am" | "pm") => set(&mut self.is_afternoon, meridiem == "pm"),
             name if FILLER_WORDS.contains(&name) => Ok(()),

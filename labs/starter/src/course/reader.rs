@@ -80,6 +80,8 @@ pub(super) struct Reader<'a> {
     graded: Vec<Listed>,
     /// The entries of `[points]`, by lab, part or test.
     points: BTreeMap<String, PointsEntry>,
+    /// The parts that `[deadline]` names individually.
+    parts_with_own_deadline: BTreeSet<String>,
     /// The settings of the current file that have no effect.
     ineffective: Vec<SettingError>,
 }
@@ -87,7 +89,14 @@ pub(super) struct Reader<'a> {
 impl<'a> Reader<'a> {
     pub(super) fn new(known: &'a [Listed], graded: Vec<Listed>) -> Reader<'a> {
         let rubric = Rubric::default();
-        Reader { rubric, known, graded, points: BTreeMap::new(), ineffective: Vec::new() }
+        Reader {
+            rubric,
+            known,
+            graded,
+            points: BTreeMap::new(),
+            parts_with_own_deadline: BTreeSet::new(),
+            ineffective: Vec::new(),
+        }
     }
 
     /// Reads a `rubric.toml` as the last file.
@@ -212,13 +221,23 @@ impl<'a> Reader<'a> {
         // Read the labs first, so that a part's own deadline overwrites its lab's.
         let mut entries = entries(item, "deadline", "lab2b = 2026-10-01T23:59:00")?;
         entries.sort_by_key(|(name, _)| parts.contains(&fuzzy_key(name)));
+        let mut earlier_exceptions = self.parts_with_own_deadline.clone();
+        earlier_exceptions.retain(|part| entries.iter().all(|(name, _)| fuzzy_key(name) != *part));
         for (name, item) in entries {
             if !self.known.iter().any(|test| is_part_or_lab(&test.part, name)) {
                 return Err(unknown_name("part", name, &parts, item.span()));
             }
             let deadline = values::parse_deadline(item, &mut self.rubric)?;
-            for test in self.graded_tests(name, item.span())? {
-                self.rubric.deadlines.insert(test.part, deadline);
+            for part in parts_of(&self.graded_tests(name, item.span())?) {
+                if part == fuzzy_key(name) {
+                    self.parts_with_own_deadline.insert(part.clone());
+                } else if earlier_exceptions.contains(&part) {
+                    self.rubric.notes.push(format!(
+                        "the deadline of `{name}` also replaces the one that {PATH} sets for \
+                         {part}. To keep that one, repeat it"
+                    ));
+                }
+                self.rubric.deadlines.insert(part, deadline);
             }
         }
         Ok(())
@@ -307,6 +326,16 @@ impl<'a> Reader<'a> {
                      one of them"
                 );
                 return Err(SettingError { span: entry.span.clone(), message });
+            }
+            // This is only a note, so that existing course files still load.
+            if assigned < points && others.iter().all(|test| test.points == 0) {
+                let note = format!(
+                    "{name} is worth {assigned} points instead of {points}, because its other \
+                     tests only deduct points. Give the rest to a test"
+                );
+                if !rubric.notes.iter().any(|earlier| earlier.ends_with(&note)) {
+                    rubric.notes.push(note);
+                }
             }
             rubric.deductions.extend(scale_deductions(points - assigned, &others));
             rubric.points.extend(distribute_points(points - assigned, &others));
