@@ -338,9 +338,12 @@ fn match_submissions(
     }
 
     // Take the submission times from the list, or else from a repository inside the submission.
+    let mut time_details = Vec::new();
     if let Some(times) = times {
         let owners = people::link(roster.as_ref(), &contents.submissions);
-        contents.notes.extend(times.apply(&mut contents.submissions, &owners));
+        let notes = times.apply(&mut contents.submissions, &owners);
+        contents.notes.extend(notes.shown);
+        time_details = notes.details;
     }
     if !rubric.deadlines.is_empty() {
         for submission in &mut contents.submissions {
@@ -349,7 +352,8 @@ fn match_submissions(
     }
 
     // Match last, because the times decide which of a team's submissions counts.
-    let matches = people::link(roster.as_ref(), &contents.submissions);
+    let mut matches = people::link(roster.as_ref(), &contents.submissions);
+    matches.details.extend(time_details);
     let list_notes =
         roster.iter().flat_map(|roster| roster.notes.iter().chain(&roster.deadline_notes));
     for note in contents.notes.iter().chain(list_notes).chain(&matches.notes) {

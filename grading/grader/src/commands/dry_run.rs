@@ -27,13 +27,16 @@ pub fn print(
     for rule in &describe_rules(rubric) {
         say!("{rule}");
     }
+    for line in &matches.details {
+        say!("{}", one_line(line));
+    }
 
     // Build a gradebook without results, for its notes about times and flags.
     let mut rows = Vec::new();
     for student in with_unlisted(matches, &contents.submissions) {
         let Some(submission) = submission_of(&student, contents) else { continue };
         let mut member = Member { id: student.person.id.clone(), ..Member::default() };
-        for part in parts {
+        for part in parts.iter().filter(|part| counts_for(&student.person, part)) {
             member.record_submission(part, &student.person, submission, rubric);
         }
         member.localize_flags(rubric);
@@ -64,16 +67,26 @@ pub fn table(
     let mut rows = Vec::new();
     for student in &students {
         let label = one_line(format!("{}  {}", student.person.id, student.person.name).trim_end());
-        let description = match submission_of(student, contents) {
+        let mut description = match submission_of(student, contents) {
             None => "nothing".to_owned(),
             Some(submission) => {
                 describe(submission, student_files, rubric)
                     + &describe_deadlines(&student.person, submission, student_files, rubric, parts)
             }
         };
+        if !student.person.group.is_empty() {
+            description += &format!("; group `{}`", one_line(&student.person.group));
+        }
+        if let Some(standing) = student.person.standing.describe() {
+            description += &format!(". {standing}");
+        }
         rows.push([label, description]);
     }
     raftlab_table::render(&[raftlab_table::LEFT], &rows)
+}
+
+fn counts_for(person: &Person, part: &str) -> bool {
+    !person.standing.has_left && !person.standing.is_excused(part)
 }
 
 fn submission_of<'a>(
@@ -150,7 +163,7 @@ fn describe_deadlines(
 ) -> String {
     // Group the parts by the person's due time and the course's deadline.
     let mut groups: BTreeMap<(Timestamp, Timestamp), Vec<&str>> = BTreeMap::new();
-    for part in parts {
+    for part in parts.iter().filter(|part| counts_for(person, part)) {
         if let Some(Timing { deadline, due, .. }) = Timing::new(rubric, part, person, None) {
             groups.entry((due, deadline)).or_default().push(part);
         }

@@ -78,6 +78,13 @@ pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
     Ok(cell.to_owned())
 }
 
+/// Returns the ID in `#1001` or `#alice`, as Brightspace exports it, but not in a spreadsheet's
+/// error such as `#N/A`.
+pub(super) fn strip_hash(cell: &str) -> Option<&str> {
+    let is_id_char = |ch: char| ch.is_alphanumeric() || "._-@".contains(ch);
+    cell.strip_prefix('#').filter(|id| !id.is_empty() && id.chars().all(is_id_char))
+}
+
 /// Parses a whole number that a spreadsheet displays with thousands separators: `1,234,567`.
 fn strip_thousands_separators(cell: &str) -> Option<String> {
     let separator = cell.chars().find(|ch| !ch.is_ascii_digit())?;
@@ -102,11 +109,17 @@ pub(super) fn parse_days(cell: &str) -> anyhow::Result<f64> {
         .find_map(|unit| lower.strip_suffix(unit))
         .unwrap_or(&lower)
         .trim();
-    if ["", "-", "--", "n/a", "na", "nan", "none"].contains(&number) {
+    if is_empty(number) {
         return Ok(0.0);
     }
     let days = number.replace(',', ".").parse().ok().filter(|days| (0.0..=366.0).contains(days));
     days.with_context(|| {
         format!("invalid number of extra days `{cell}`; expected a number, for example 2")
     })
+}
+
+/// Returns whether a cell is empty, or has a placeholder for a missing value.
+pub(super) fn is_empty(cell: &str) -> bool {
+    ["", "-", "--", "n/a", "na", "nan", "none"]
+        .contains(&deunicode::deunicode(cell).to_lowercase().as_str())
 }

@@ -3,51 +3,19 @@
 //! The parser's errors and notes continue a sentence that starts with the file's name, which
 //! [`ClassList::load`] adds. They therefore start with `, line 7: `, with `: ` or with a space.
 
-use super::columns::{self, Columns, Field};
+use super::columns::Field;
 use super::extensions::DeadlineColumns;
-use super::roles::Role;
-use super::{Extension, Rubric, Standing, cells, roles, standing, teams};
-use crate::naming::fuzzy_key;
+use super::notes::Notes;
+use super::person::Person;
+use super::roles::{self, Role};
+use super::table::{self, Table, line_of};
+use super::{standing, teams};
+use crate::naming::normalize;
+use crate::say::some_of;
 use anyhow::{Context, anyhow, bail};
-use csv::{ReaderBuilder, StringRecord};
-use std::collections::BTreeSet;
+use starter::course::{Rubric, read_file};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-
-/// A person in the class list.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Person {
-    /// The person's course ID: the `id` column, falling back to their login, email address or name.
-    pub id: String,
-    /// The person's name; empty if the list does not give one.
-    pub name: String,
-    /// The person's email address; empty if the list does not give one.
-    pub email: String,
-    /// The person's section; empty if none.
-    pub section: String,
-    /// The URL of the person's repository; empty if the list does not give one.
-    pub repository: String,
-    /// The team that the person submits with. Empty if there is none, or if it is unclear which of
-    /// several groups is the team.
-    pub group: String,
-    /// The person's extension for every lab, in days.
-    pub extra_days: f64,
-    /// Extensions for single labs, in hours, or until a date.
-    pub extensions: Vec<Extension>,
-    /// The person's own number of late days for the term, instead of the course's.
-    pub late_days: Option<u64>,
-    /// The person's other IDs and logins.
-    pub other_ids: Vec<String>,
-    /// Whether the person has left or is excused, and their teams for single labs.
-    pub standing: Standing,
-}
-
-impl Person {
-    /// Returns the ID and, if known, the name, for messages to instructors.
-    pub(crate) fn display_name(&self) -> String {
-        let Person { id, name, .. } = self;
-        if name.is_empty() || name == id { id.clone() } else { format!("{id} ({name})") }
-    }
-}
 
 /// The class list.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -58,33 +26,13 @@ pub struct ClassList {
     pub notes: Vec<String>,
     /// What each column about deadlines is read as, or that it is not used.
     pub deadline_notes: Vec<String>,
-    /// Whether the course has specified which groups are teams.
-    pub teams_known: bool,
+    /// What the notes leave out in a large class.
+    pub details: Vec<String>,
+    /// The normalized prefix of team names, if the course has specified which groups are teams.
+    pub team_prefix: Option<String>,
     /// Whether cells are separated by semicolons, as in locales with decimal commas.
     pub semicolons: bool,
 }
-
-/// Possible delimiters. All of them are tried, because cells may contain commas, too.
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
-/// Maximum number of rows above the header row.
-const MAX_ROWS_ABOVE_TITLES: usize = 30;
-/// Rows in Canvas exports that are not students.
-const NON_STUDENT_ROWS: [&str; 3] = ["pointspossible", "studenttest", "teststudent"];
-/// The titles of the column with the repositories, least ambiguous first. The first is GitHub
-/// Classroom's.
-const REPOSITORY_TITLES: [&str; 9] = [
-    "studentrepositoryurl",
-    "repositoryurl",
-    "repourl",
-    "cloneurl",
-    "giturl",
-    "repository",
-    "repo",
-    "git",
-    "url",
-];
-/// Labels of summary rows below a table.
-const SUMMARY_LABELS: [&str; 4] = ["total", "sum", "average", "count"];
 
 impl ClassList {
     /// Reads the file, with the teams, the time zone and the late days of this rubric.
@@ -93,7 +41,7 @@ impl ClassList {
     /// Returns an error if the file cannot be read or parsed. The message names the file and line,
     /// and says what to do.
     pub fn load(path: &Path, rubric: &Rubric) -> anyhow::Result<ClassList> {
-        let (text, name) = super::read(path)?;
+        let (text, name) = read_file(path)?;
         let result = ClassList::parse_with_lines(&text, Some(rubric));
         let (mut roster, _) = result.map_err(|error| anyhow!("{name}{error:#}"))?;
         for note in &mut roster.notes {
@@ -107,7 +55,7 @@ impl ClassList {
 
     /// Reads the people in the file, without their deadlines.
     pub(crate) fn load_people(path: &Path) -> anyhow::Result<Vec<Person>> {
-        let (text, name) = super::read(path)?;
+        let (text, name) = read_file(path)?;
         let result = ClassList::parse_with_lines(&text, None);
         let (roster, _) = result.map_err(|error| anyhow!("{name}{error:#}"))?;
         Ok(roster.people)
@@ -127,25 +75,30 @@ impl ClassList {
         text: &str,
         rubric: Option<&Rubric>,
     ) -> anyhow::Result<(ClassList, Vec<u64>)> {
-        let table = Table::read(text)?;
+        let mut table = Table::read(text)?;
         let deadlines =
             rubric.map(|rubric| DeadlineColumns::find(&table.titles, &table.rows, rubric));
         let deadlines = deadlines.transpose().with_context(|| format!(", line {}", table.line))?;
 
         let teams = rubric.and_then(|rubric| rubric.teams.as_deref());
-        let semicolons = table.delimiter == b';';
-        let mut roster =
-            ClassList { semicolons, teams_known: teams.is_some(), ..ClassList::default() };
-        let lines = roster.add_students(&table, deadlines.as_ref())?;
-        let team_notes = teams::assign(&mut roster.people, table.columns.has_group_lists(), teams);
+        let mut roster = ClassList {
+            semicolons: table.delimiter == b';',
+            team_prefix: teams.map(teams::prefix),
+            ..ClassList::default()
+        };
+        let mut notes = Notes::default();
+        remove_staff(&mut table, &mut notes);
+        let lines = roster.add_students(&table, deadlines.as_ref(), &mut notes)?;
+        teams::assign(&mut roster.people, table.columns.has_group_lists(), teams, &mut notes);
+        notes.list(&table.unused_titles(), "columns", |titles| {
+            format!("these columns are not used: {titles}")
+        });
 
         for note in &table.columns.notes {
             roster.notes.push(format!(", line {}: {note}", table.line));
         }
-        roster.notes.extend(table.role_notes());
-        for note in team_notes.into_iter().chain(teams::similar_names_note(&roster.people)) {
-            roster.notes.push(format!(": {note}"));
-        }
+        roster.notes.extend(notes.shown.iter().map(|note| format!(": {note}")));
+        roster.details = notes.details;
         roster.deadline_notes = deadlines.map(|columns| columns.notes).unwrap_or_default();
         Ok((roster, lines))
     }
@@ -155,27 +108,31 @@ impl ClassList {
         &mut self,
         table: &Table,
         deadlines: Option<&DeadlineColumns>,
+        notes: &mut Notes,
     ) -> anyhow::Result<Vec<u64>> {
         let mut lines = Vec::new();
-        for row in table.rows.iter().filter(|row| !table.is_staff(row)) {
+        let mut positions: BTreeMap<String, usize> = BTreeMap::new();
+        let mut repeated = Vec::new();
+        for (mut person, row) in table.people(notes)? {
             let line = line_of(row);
-            let with_line_number = |error| anyhow!(", line {line}: {error:#}");
-            let Some(mut person) = table.person(row).map_err(with_line_number)? else { continue };
             person.standing.has_left = standing::has_left(&table.titles, row);
             if let Some(columns) = deadlines {
-                columns.apply(row, &mut person).map_err(with_line_number)?;
+                columns.apply(row, &mut person).with_context(|| format!(", line {line}"))?;
             }
 
-            let id = person.id.to_lowercase();
-            match self.people.iter().position(|other| other.id.to_lowercase() == id) {
-                Some(index) if self.people[index] == person => {}
-                Some(index) => bail!(
-                    ", line {line}: {} also appears on line {} with different data. Delete one of \
-                     the lines",
+            // Grades are filed under the ID. In a gradebook, `al@a.edu` and `al@b.edu` may share one.
+            let is_known_by_email = deadlines.is_none() && person.id == person.email_login();
+            let key = if is_known_by_email { &person.email } else { &person.id }.to_lowercase();
+            match positions.get(&key) {
+                Some(&index) if self.people[index] == person => repeated.push(table::describe(row)),
+                Some(&index) => bail!(
+                    ", line {line}: {} also appears on line {} with different data. If it is the \
+                     same person, delete one of the lines; if not, tell them apart in a column `id`",
                     person.id,
                     lines[index]
                 ),
                 None => {
+                    positions.insert(key, self.people.len());
                     lines.push(line);
                     self.people.push(person);
                 }
@@ -185,216 +142,73 @@ impl ClassList {
         if self.people.is_empty() {
             bail!(" contains no students. Add a line for each student below the header row");
         }
+        notes.list(&repeated, "rows", |rows| {
+            format!(
+                "an earlier student is repeated in {rows}. If these are different people, tell \
+                 them apart in a column `id`"
+            )
+        });
         Ok(lines)
     }
-}
 
-/// The rows below the header row.
-pub(super) struct Table {
-    delimiter: u8,
-    columns: Columns,
-    repository_column: Option<usize>,
-    /// The line number of the header row.
-    line: u64,
-    pub(super) titles: StringRecord,
-    pub(super) rows: Vec<StringRecord>,
-}
-
-impl Table {
-    fn is_staff(&self, row: &StringRecord) -> bool {
-        roles::classify(&self.columns.first_cell(Field::Role, row)) == Role::Staff
-    }
-
-    /// Returns notes about staff and unknown roles.
-    fn role_notes(&self) -> Vec<String> {
-        let mut notes = Vec::new();
-        match self.rows.iter().filter(|row| self.is_staff(row)).count() {
-            0 => {}
-            1 => notes.push(": skipped 1 person with a staff role".to_owned()),
-            count => notes.push(format!(": skipped {count} people with a staff role")),
-        }
-
-        let roles = self.rows.iter().map(|row| self.columns.first_cell(Field::Role, row));
-        for role in BTreeSet::from_iter(roles.filter(|role| roles::classify(role) == Role::Unknown))
-        {
-            notes.push(format!(
-                ": unknown role `{role}`; people with this role count as students. If they are \
-                 staff, delete their lines"
-            ));
-        }
-        notes
-    }
-
-    /// Returns the person in a row; `None` if the row is empty or a summary below the table.
-    pub(super) fn person(&self, row: &StringRecord) -> anyhow::Result<Option<Person>> {
-        let person = parse_person(&self.columns, row, self.rows.last() == Some(row))?;
-        let url = self.repository_column.and_then(|column| row.get(column)).unwrap_or_default();
-        Ok(person.map(|person| Person { repository: cells::clean(url), ..person }))
-    }
-
-    pub(super) fn read(text: &str) -> anyhow::Result<Table> {
-        // The CSV parser counts lines by their last character, and would otherwise be off by one.
-        let text = &text.replace("\r\n", "\n").replace('\r', "\n");
-        // Excel reads and writes a `sep=;` line that specifies the delimiter.
-        let first_line = text.lines().next().unwrap_or_default().trim();
-        let declared_delimiter =
-            first_line.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
-        let delimiters = match declared_delimiter {
-            Some(delimiter) => vec![delimiter],
-            None => DELIMITERS.to_vec(),
-        };
-
-        // The delimiter that yields the most known columns wins.
-        let mut best: Option<Table> = None;
-        let mut first_error = None;
-        for delimiter in delimiters {
-            match Table::split(text, delimiter) {
-                Ok(Some(table)) => {
-                    if best.as_ref().is_none_or(|best| table.columns.count() > best.columns.count())
-                    {
-                        best = Some(table);
-                    }
-                }
-                Ok(None) => {}
-                Err(error) => first_error = first_error.or(Some(error)),
+    /// Puts each student in their team for these parts, and notes who has left or is excused.
+    ///
+    /// # Errors
+    /// Returns an error if a student's teams differ between the parts.
+    pub fn prepare_for(&mut self, parts: &[String]) -> anyhow::Result<()> {
+        let mut names_by_standing: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for person in &mut self.people {
+            person.group = team_for(person, parts)?;
+            if let Some(standing) = person.standing.describe() {
+                names_by_standing.entry(standing).or_default().push(person.display_name());
             }
         }
+        for (standing, names) in names_by_standing {
+            self.notes.push(format!("{}: {standing}", some_of(&names, "students")));
+        }
+        Ok(())
+    }
+}
 
-        match (best, first_error) {
-            // Ignore an error from one delimiter if another delimiter produces a table with several
-            // known columns.
-            (Some(table), None) => Ok(table),
-            (Some(table), Some(_)) if table.columns.count() > 1 => Ok(table),
-            (_, Some(reason)) => Err(reason),
-            (None, None) => {
-                bail!(
-                    " has no column names. Start it with a line such as \
-                     `id,name,email,section,group,extra days`"
-                )
+/// Returns a person's team for these parts.
+fn team_for(person: &Person, parts: &[String]) -> anyhow::Result<String> {
+    let team_in = |part: &str| person.standing.team(part).unwrap_or(&person.group);
+    let Some(first) = parts.first() else { return Ok(person.group.clone()) };
+    let team = team_in(first);
+    if let Some(part) = parts.iter().find(|part| normalize(team_in(part)) != normalize(team)) {
+        bail!(
+            "cannot grade {first} and {part} in one run: {} has different teams for them. Grade \
+             them one after the other, with --part",
+            person.display_name()
+        );
+    }
+    Ok(team.clone())
+}
+
+/// Removes the rows of staff, and notes them and the unknown roles.
+fn remove_staff(table: &mut Table, notes: &mut Notes) {
+    let mut staff = Vec::new();
+    let mut unknown_roles = BTreeSet::new();
+    for row in std::mem::take(&mut table.rows) {
+        let role = table.columns.first_cell(Field::Role, &row);
+        match roles::classify(&role) {
+            Role::Staff => staff.push(format!("`{role}` in {}", table::describe(&row))),
+            Role::Student => table.rows.push(row),
+            Role::Unknown => {
+                unknown_roles.insert(format!("`{role}`"));
+                table.rows.push(row);
             }
         }
     }
 
-    fn split(text: &str, delimiter: u8) -> anyhow::Result<Option<Table>> {
-        let mut reader = ReaderBuilder::new()
-            .delimiter(delimiter)
-            .flexible(true)
-            .has_headers(false)
-            .from_reader(text.as_bytes());
-        let mut rows = reader
-            .records()
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(|error| anyhow!(": {error}"))?;
-
-        // The header is the first row with two known column names, or else the first row with one.
-        let top = &rows[..rows.len().min(MAX_ROWS_ABOVE_TITLES)];
-        let header_index = top
-            .iter()
-            .position(|row| count_known_columns(row) > 1)
-            .or_else(|| top.iter().position(|row| count_known_columns(row) > 0));
-        let Some(index) = header_index else { return Ok(None) };
-        let line = line_of(&rows[index]);
-        let columns = columns::read(&rows[index]).with_context(|| format!(", line {line}"))?;
-        let titles = rows[index].clone();
-        rows.drain(..=index);
-
-        if let Some(row) = rows.iter().find(|row| has_unclosed_quote(row, delimiter)) {
-            let line = line_of(row);
-            bail!(
-                ", line {line}: missing closing quote. Delete the opening quote or add the closing \
-                 one"
-            );
-        }
-
-        let repository_column = REPOSITORY_TITLES
-            .iter()
-            .find_map(|title| titles.iter().position(|cell| fuzzy_key(cell) == *title));
-        Ok(Some(Table { delimiter, columns, repository_column, line, titles, rows }))
-    }
-}
-
-fn line_of(row: &StringRecord) -> u64 {
-    row.position().map_or(0, csv::Position::line)
-}
-
-/// A quoted cell may contain line breaks. If it also contains delimiters after a line break, the
-/// closing quote is missing.
-fn has_unclosed_quote(row: &StringRecord, delimiter: u8) -> bool {
-    let mut continued_cells = row.iter().filter_map(|cell| cell.split_once('\n'));
-    continued_cells.any(|(_, rest)| rest.contains(char::from(delimiter)))
-}
-
-/// Returns how many known titles a row has, or 0 if none of them identifies people.
-fn count_known_columns(row: &StringRecord) -> usize {
-    match columns::read(row) {
-        Ok(columns) if columns.identifies_people() => columns.count(),
-        Ok(_) => 0,
-        // The row is taken for the header, so that its error is reported.
-        Err(_) => usize::MAX,
-    }
-}
-
-/// Joins the columns that contain parts of a person's name.
-fn full_name(columns: &Columns, row: &StringRecord) -> String {
-    let name = columns.first_cell(Field::Name, row);
-    let last = columns.first_cell(Field::Last, row);
-    if name.is_empty() {
-        format!("{} {last}", columns.first_cell(Field::First, row)).trim().to_owned()
-    } else if !last.is_empty() && !name.contains(' ') {
-        format!("{name} {last}")
-    } else {
-        name
-    }
-}
-
-/// Reads the person in a row; `None` if it names nobody, or is a summary or a placeholder.
-fn parse_person(
-    columns: &Columns,
-    row: &StringRecord,
-    is_last: bool,
-) -> anyhow::Result<Option<Person>> {
-    let mut ids = Vec::new();
-    let mut literal_ids = Vec::new();
-    for cell in columns.cells(Field::Id, row).chain(columns.cells(Field::Login, row)) {
-        let id = cells::parse_id(&cell)?;
-        if id.is_empty() {
-            continue;
-        }
-        // `1.001` may be a login rather than a number with a thousands separator.
-        if id != cell && cell.contains('.') {
-            literal_ids.push(cell);
-        }
-        ids.push(id);
-    }
-
-    let name = full_name(columns, row);
-    let email = columns.first_cell(Field::Email, row);
-    let login = email.split('@').next().unwrap_or_default();
-    let id = match ids.first() {
-        Some(id) => id.clone(),
-        None if !login.is_empty() => login.to_owned(),
-        None => name.clone(),
-    };
-    if fuzzy_key(&id).is_empty() {
-        return Ok(None);
-    }
-
-    let label = if name.is_empty() { &id } else { &name };
-    let is_summary = email.is_empty()
-        && (is_last || name.is_empty())
-        && SUMMARY_LABELS.contains(&fuzzy_key(label).as_str());
-    if is_summary || NON_STUDENT_ROWS.contains(&fuzzy_key(&name).as_str()) {
-        return Ok(None);
-    }
-
-    let other_ids = ids.into_iter().skip(1).chain(literal_ids).collect();
-    Ok(Some(Person {
-        id,
-        name,
-        email,
-        section: columns.first_cell(Field::Section, row),
-        group: columns.first_cell(Field::Group, row),
-        other_ids,
-        ..Person::default()
-    }))
+    let people = if staff.len() == 1 { "person" } else { "people" };
+    notes.list(&staff, "rows", |rows| {
+        format!("skipped {} {people} with a staff role: {rows}", staff.len())
+    });
+    notes.list(&Vec::from_iter(unknown_roles), "names", |roles| {
+        format!(
+            "unknown role {roles}; people with such a role count as students. If they are staff, \
+             delete their lines"
+        )
+    });
 }

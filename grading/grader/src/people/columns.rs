@@ -213,6 +213,11 @@ pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
     Ok(columns)
 }
 
+/// Returns whether a cell is the title of a column that [`read`] knows.
+pub(super) fn is_known(title: &str) -> bool {
+    recognize(&fuzzy_key(title), 0).is_some() || is_about_deadlines(title)
+}
+
 /// Looks up a title, without its spaces and punctuation, in the [`KNOWN_TITLES`].
 fn recognize(key: &str, index: usize) -> Option<Column> {
     for KnownTitles { field, spellings, .. } in KNOWN_TITLES {

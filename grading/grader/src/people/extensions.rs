@@ -3,39 +3,15 @@
 //!
 //! Invariant: a column that looks like one of these is either read or named as unused.
 
-use super::cells::{clean, parse_days};
+use super::cells::{clean, is_empty, parse_days};
 use super::deadline_titles::{Interpretation, Meaning, interpret, looks_relevant};
-use super::late::add_days;
-use super::{Person, Rubric, standing};
+use super::person::{Extension, Length, Person, covers};
+use super::standing;
 use crate::dates::{self, ParsedDate};
 use anyhow::{Context, bail};
 use csv::StringRecord;
-use jiff::Timestamp;
-use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use labs::points::lab;
-
-/// More time for one student.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Extension {
-    /// The lab or part; empty for all of them.
-    pub scope: String,
-    /// How much.
-    pub length: Length,
-}
-
-/// The length of an extension.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Length {
-    /// Calendar days.
-    Days(f64),
-    /// Hours.
-    Hours(f64),
-    /// Until this time.
-    Until(Timestamp),
-    /// Until the deadline's time of day on this date.
-    UntilDay(Date),
-}
+use starter::course::Rubric;
 
 /// A column that is read.
 struct Column {
@@ -64,6 +40,7 @@ impl DeadlineColumns {
         rows: &[StringRecord],
         rubric: &Rubric,
     ) -> anyhow::Result<DeadlineColumns> {
+        standing::check_unique(titles)?;
         let mut columns: Vec<Column> = Vec::new();
         let mut notes = Vec::new();
         for (index, title) in titles.iter().map(clean).enumerate() {
@@ -99,6 +76,9 @@ impl DeadlineColumns {
         let cells =
             rows.iter().flat_map(|row| columns.iter().filter_map(|column| row.get(column.index)));
         let order = dates::Order::shown_by(cells);
+        if let Some(order) = order {
+            notes.push(format!("dates such as 10/3/2026 are read with the {order}"));
+        }
 
         Ok(DeadlineColumns {
             titles: titles.clone(),
@@ -198,11 +178,6 @@ impl DeadlineColumns {
     }
 }
 
-pub(super) fn is_empty(cell: &str) -> bool {
-    ["", "-", "--", "n/a", "na", "nan", "none"]
-        .contains(&deunicode::deunicode(cell).to_lowercase().as_str())
-}
-
 impl Column {
     fn describe(&self, rubric: &Rubric) -> String {
         let Column { title, scope, .. } = self;
@@ -219,32 +194,5 @@ impl Column {
         let unused_note =
             if has_deadline { "" } else { ", but is not used: the rubric has no deadline for it" };
         format!("the column `{title}` is read as {description}{unused_note}")
-    }
-}
-
-/// Returns whether a scope includes a part: if it is empty, the part itself, or the part's lab.
-pub(super) fn covers(scope: &str, part: &str) -> bool {
-    scope.is_empty() || scope == part || scope == lab(part)
-}
-
-impl Person {
-    /// Returns when a part is due for this person, without the grace period. Of several extensions,
-    /// the longest counts.
-    pub fn deadline(&self, part: &str, deadline: Timestamp, zone: &TimeZone) -> Timestamp {
-        let end = |length| match length {
-            Length::Days(days) => add_days(zone, deadline, days),
-            Length::Hours(hours) => deadline + jiff::SignedDuration::from_secs_f64(hours * 3_600.0),
-            Length::Until(time) => time,
-            Length::UntilDay(date) => {
-                let local = date.to_datetime(zone.to_datetime(deadline).time());
-                local.to_zoned_datetime(zone.clone()).map_or(deadline, |end| end.timestamp())
-            }
-        };
-        let extensions = self.extensions.iter().filter(|extension| covers(&extension.scope, part));
-        extensions
-            .map(|extension| extension.length)
-            .chain([Length::Days(self.extra_days)])
-            .map(end)
-            .fold(deadline, Ord::max)
     }
 }

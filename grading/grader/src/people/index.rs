@@ -4,14 +4,14 @@
 //! the owners of such a name in the class list. A name that is ambiguous, or only similar to a
 //! known one, yields candidates for the instructor to choose from, never an owner.
 
-use super::Person;
 use super::file_names::file_name_form;
+use super::person::Person;
 use crate::intake::{Identity, Platform};
 use crate::naming::{fuzzy_key, normalize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A set of people, identified by their list indexes.
-type People = BTreeSet<usize>;
+pub(super) type People = BTreeSet<usize>;
 /// A map from a normalized word to the people it identifies.
 type PeopleByWord = BTreeMap<String, People>;
 
@@ -43,13 +43,13 @@ impl Index {
     pub(crate) fn new(people: &[Person]) -> Index {
         let mut index = Index::default();
         for (position, person) in people.iter().enumerate() {
-            let login = person.email.split('@').next().unwrap_or_default();
+            let login = person.email_login();
             add(&mut index.course_ids, normalize_id(&person.id), position);
             for word in person.other_ids.iter().chain([&person.id, &person.email]) {
                 add(&mut index.ids, normalize_id(word), position);
             }
             add(&mut index.logins, normalize_id(login), position);
-            for name in name_forms(&person.name) {
+            for name in [name_forms(&person.name), name_forms(&person.short_name)].concat() {
                 add(&mut index.names, normalize(&name), position);
             }
             add(&mut index.groups, normalize(&person.group), position);
@@ -91,7 +91,7 @@ impl Index {
     }
 
     /// Returns the people with this name, which may have the form `Last, First`.
-    fn by_name(&self, name: &str) -> Option<&People> {
+    pub(super) fn by_name(&self, name: &str) -> Option<&People> {
         name_forms(name).iter().find_map(|form| self.names.get(&normalize(form)))
     }
 
@@ -106,6 +106,15 @@ impl Index {
             return Ok(People::new());
         };
 
+        // A whole name outweighs its end: `team-1` is a team, even if a student has the ID `1`.
+        if let Platform::Plain | Platform::GitHub = platform
+            && let [_, .., whole] = &identity.identifiers[..]
+            && file_names.groups.contains_key(&file_name_form(platform, whole))
+        {
+            let identifiers = vec![whole.clone(), file_name_form(platform, whole)];
+            return self.find_group(file_names, &Identity { identifiers });
+        }
+
         // Look up each identifier as a person's. If none is known, the name may be a group's.
         let identifiers = identity.identifiers.iter();
         let candidates: Vec<People> =
@@ -119,6 +128,23 @@ impl Index {
             0 => Err(candidates.into_iter().flatten().collect()),
             _ => Err(common),
         }
+    }
+
+    /// Returns everybody whom a word fits in any way, whereas [`Index::find`] prefers an ID to a
+    /// name, and a person to a group.
+    pub(super) fn all_matches(&self, platform: Platform, word: &str) -> People {
+        let id = normalize_id(word);
+        let name = normalize(word);
+        let mut sets = vec![
+            self.ids.get(&id),
+            self.logins.get(&id),
+            self.by_name(word),
+            self.groups.get(&name),
+        ];
+        if let Some(file_names) = self.by_platform.iter().find(|names| names.platform == platform) {
+            sets.extend([file_names.names.get(&name), file_names.groups.get(&name)]);
+        }
+        sets.into_iter().flatten().flatten().copied().collect()
     }
 
     /// Returns the people to whom one identifier in a file name may refer.
@@ -207,6 +233,11 @@ impl Index {
     }
 }
 
+/// Returns the person in a set of exactly one.
+pub(super) fn only(people: &People) -> Option<usize> {
+    people.first().copied().filter(|_| people.len() == 1)
+}
+
 fn add(map: &mut PeopleByWord, word: String, index: usize) {
     if !word.is_empty() {
         map.entry(word).or_default().insert(index);
@@ -222,9 +253,8 @@ fn index_file_names(platform: Platform, people: &[Person]) -> FileNames {
     let mut names = PeopleByWord::new();
     let mut groups = PeopleByWord::new();
     for (index, person) in people.iter().enumerate() {
-        let forms =
-            if has_any_order { name_rotations(&person.name) } else { name_forms(&person.name) };
-        for name in forms {
+        let forms = if has_any_order { name_rotations } else { name_forms };
+        for name in [forms(&person.name), forms(&person.short_name)].concat() {
             // Moodle prefixes each member's name with the team name.
             if platform == Platform::Moodle && !person.group.is_empty() {
                 let with_team = format!("{}-{name}", person.group);

@@ -2,9 +2,9 @@
 //!
 //! Days are calendar days in the course's time zone.
 
-use super::{LastDay, Rubric};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ToSpan};
+use starter::course::{LastDay, Rubric};
 use std::fmt;
 
 const SECONDS_PER_DAY: i64 = 86_400;

@@ -6,7 +6,8 @@
 //! when students handed in ([`Times`]).
 //!
 //! Invariant: invalid input is reported, never guessed at. Each error gives the line number and
-//! says what to write instead.
+//! says what to write instead. Where valid input can be read in several ways, a note says which
+//! one was used.
 
 mod adjustments;
 mod cells;
@@ -18,19 +19,24 @@ mod file_names;
 mod index;
 mod late;
 mod link;
+mod notes;
+mod person;
 mod roles;
+mod sharing;
 mod standing;
+mod submitters;
+mod table;
 mod teams;
 mod times;
 
 pub use adjustments::{Adjustment, Adjustments, AppendOutcome, FILE as ADJUSTMENTS, parse_points};
-pub use class_list::{ClassList, Person};
-pub use extensions::{Extension, Length};
+pub use class_list::ClassList;
 pub(crate) use index::Index;
 pub use late::Lateness;
 pub(crate) use late::{add_days, days_late, format_time, is_before_last_day};
 pub use link::{MatchedClass, MatchedStudent, link};
-pub use standing::Standing;
+pub use notes::Notes;
+pub use person::{Extension, Length, Person, Standing};
 pub use starter::course::{LastDay, LateRule, Rubric};
 pub use times::Times;
 

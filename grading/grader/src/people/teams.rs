@@ -4,12 +4,14 @@
 //! The course's `rubric.toml` specifies which of them are teams. Without that setting, the grader
 //! asks the instructor and does not share any submissions.
 
-use super::Person;
+use super::notes::Notes;
+use super::person::Person;
 use crate::naming::normalize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Placeholders that platforms and people write for students without a group.
-const NO_GROUP_PLACEHOLDERS: [&str; 27] = [
+/// Placeholders that platforms and people write for students without a group. No such list is
+/// complete, so `sharing` also names the groups through which submissions are shared.
+const NO_GROUP_PLACEHOLDERS: [&str; 31] = [
     "-",
     "--",
     "–",
@@ -29,6 +31,10 @@ const NO_GROUP_PLACEHOLDERS: [&str; 27] = [
     "not assigned",
     "unassigned",
     "ungrouped",
+    "solo",
+    "alone",
+    "individual",
+    "tbd",
     "keine",
     "keine gruppe",
     "keine gruppen",
@@ -42,7 +48,7 @@ const NO_GROUP_PLACEHOLDERS: [&str; 27] = [
 const SEPARATORS: [char; 3] = [',', ';', '|'];
 
 /// Returns whether this is a placeholder for "no group".
-pub(super) fn is_placeholder(group: &str) -> bool {
+fn is_placeholder(group: &str) -> bool {
     NO_GROUP_PLACEHOLDERS.contains(&normalize(group).trim_matches(['(', ')', '[', ']', '<', '>']))
 }
 
@@ -55,29 +61,34 @@ fn split(cell: &str) -> Vec<String> {
         .collect()
 }
 
+/// Returns the normalized prefix of team names that the setting `teams` gives.
+pub(super) fn prefix(teams: &str) -> String {
+    normalize(teams.trim_end_matches('*'))
+}
+
 /// Determines each person's team. Before the call, `group` contains the whole cell. `is_list` means
 /// that the column's name implies several groups per cell, and `teams` is the prefix of team names.
-/// Returns questions for the instructor.
-pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) -> Vec<String> {
-    let prefix = teams.map(|teams| normalize(teams.trim_end_matches('*'))).unwrap_or_default();
-    let mut notes = Vec::new();
+pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>, notes: &mut Notes) {
+    let prefix = teams.map(prefix).unwrap_or_default();
+    let has_prefix = |name: &str| normalize(name).starts_with(&prefix);
+    let placeholders = clear_placeholders(people, &prefix);
     if let Some(teams) = teams {
-        notes.extend(unused_prefix_note(people, teams, &prefix));
+        note_groups_without_prefix(people, teams, notes);
     }
 
     let shared_names = names_in_several_cells(people);
     let mut ambiguous = Vec::new();
-    for person in people {
-        // `Smith, Jones` may be a single name. It is a list if the column's title says so, or if
-        // one of its parts also occurs in another cell.
+    for person in people.iter_mut() {
+        // `Smith, Jones` may be a single name. It is a list if the column's title says so, if one
+        // of its parts also occurs in another cell, or if it does not start like a team's name.
         let mut groups = split(&person.group);
         let has_shared_name = groups.iter().any(|name| shared_names.contains(&normalize(name)));
-        if groups.len() > 1 && !is_list && !has_shared_name {
+        if groups.len() > 1 && !is_list && !has_shared_name && has_prefix(&person.group) {
             groups = vec![person.group.clone()];
         }
 
         // The person has a team if exactly one of their groups has the prefix.
-        groups.retain(|name| normalize(name).starts_with(&prefix));
+        groups.retain(|name| has_prefix(name));
         groups.dedup_by_key(|name| normalize(name));
         person.group = if let [team] = &groups[..] { team.clone() } else { String::new() };
         if groups.len() > 1 {
@@ -85,8 +96,33 @@ pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) 
         }
     }
 
-    notes.extend(ambiguity_note(&ambiguous));
-    notes
+    notes.shown.extend(ambiguity_note(&ambiguous));
+    for AmbiguousMember { name, groups } in ambiguous.iter().skip(1) {
+        notes.details.push(format!("{name} is in several groups: {}", groups.join(", ")));
+    }
+    notes.add_similar(similar_names_notes(people));
+    notes.list(&placeholders, "groups", |groups| {
+        format!("students in {groups} are graded individually. If that is a team, rename it")
+    });
+}
+
+/// Empties the cells that mean "no group". Returns those that could also be a team's name.
+fn clear_placeholders(people: &mut [Person], prefix: &str) -> Vec<String> {
+    let mut names = BTreeSet::new();
+    for person in people {
+        // The prefix does not apply to the teams of single labs.
+        let lab_teams = person.standing.teams.values_mut().map(|team| (team, ""));
+        for (cell, prefix) in lab_teams.chain([(&mut person.group, prefix)]) {
+            if !is_placeholder(cell) {
+                continue;
+            }
+            if cell.contains(char::is_alphabetic) && normalize(cell).starts_with(prefix) {
+                names.insert(format!("`{cell}`"));
+            }
+            cell.clear();
+        }
+    }
+    Vec::from_iter(names)
 }
 
 /// A student with several groups that could be their team.
@@ -107,21 +143,21 @@ fn names_in_several_cells(people: &[Person]) -> BTreeSet<String> {
     cells_by_name.into_keys().collect()
 }
 
-/// Returns a note if there are groups, but none has the `prefix` that the setting `teams` gives.
-fn unused_prefix_note(people: &[Person], teams: &str, prefix: &str) -> Option<String> {
-    const MAX_LISTED: usize = 5;
-    let groups: BTreeSet<String> = people.iter().flat_map(|person| split(&person.group)).collect();
-    if groups.is_empty() || groups.iter().any(|name| normalize(name).starts_with(prefix)) {
-        return None;
+/// Notes the groups of those students whom the setting `teams` leaves without a team.
+fn note_groups_without_prefix(people: &[Person], teams: &str, notes: &mut Notes) {
+    let prefix = prefix(teams);
+    let mut names = BTreeSet::new();
+    for groups in people.iter().map(|person| split(&person.group)) {
+        if !groups.iter().any(|name| normalize(name).starts_with(&prefix)) {
+            names.extend(groups.iter().map(|name| format!("`{name}`")));
+        }
     }
-
-    let names: Vec<String> =
-        groups.iter().take(MAX_LISTED).map(|name| format!("`{name}`")).collect();
-    Some(format!(
-        "no group name starts with `{teams}`, the value of `teams` in rubric.toml, so no \
-         submissions are shared. The groups are {}",
-        names.join(", ")
-    ))
+    notes.list(&Vec::from_iter(names), "groups", |groups| {
+        format!(
+            "students for whom no group name starts with `{teams}`, the value of `teams`, are \
+             graded individually. They are in {groups}"
+        )
+    });
 }
 
 /// Asks which groups are teams, with the first of these students as an example.
@@ -142,28 +178,33 @@ fn ambiguity_note(ambiguous: &[AmbiguousMember]) -> Option<String> {
     ))
 }
 
-/// Returns a warning about groups whose names differ only in punctuation and spaces.
-pub(super) fn similar_names_note(people: &[Person]) -> Option<String> {
+/// Returns warnings about groups whose names differ only in punctuation and spaces.
+fn similar_names_notes(people: &[Person]) -> Vec<String> {
     // Collect the distinct names, and the first spelling of each, by their form without
     // punctuation.
     let mut spellings: BTreeMap<String, BTreeMap<String, &str>> = BTreeMap::new();
-    for person in people.iter().filter(|person| !person.group.is_empty()) {
-        let name = normalize(&person.group);
+    let groups =
+        people.iter().flat_map(|person| person.standing.teams.values().chain([&person.group]));
+    for group in groups.filter(|group| !group.is_empty()) {
+        let name = normalize(group);
         let bare = name.replace(|ch: char| ch.is_whitespace() || "-_.:#".contains(ch), "");
-        spellings.entry(bare).or_default().entry(name).or_insert(&person.group);
+        spellings.entry(bare).or_default().entry(name).or_insert(group);
     }
 
     // Names with different numbers are not similar: `Team 1-12` and `Team 11-2`.
-    let similar_names = spellings.values().find(|names| {
+    let mut notes = Vec::new();
+    for names in spellings.values() {
         let numbers: BTreeSet<Vec<&str>> = names.values().map(|name| numbers_in(name)).collect();
-        names.len() > 1 && numbers.len() == 1
-    })?;
-    let names: Vec<String> = similar_names.values().map(|name| format!("`{name}`")).collect();
-    Some(format!(
-        "{} are treated as different groups. If they are the same group, spell the name \
-         consistently",
-        names.join(" and ")
-    ))
+        if names.len() > 1 && numbers.len() == 1 {
+            let names: Vec<String> = names.values().map(|name| format!("`{name}`")).collect();
+            notes.push(format!(
+                "{} are treated as different groups. If they are the same group, spell the name \
+                 consistently",
+                names.join(" and ")
+            ));
+        }
+    }
+    notes
 }
 
 fn numbers_in(name: &str) -> Vec<&str> {

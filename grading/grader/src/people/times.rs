@@ -1,14 +1,21 @@
 //! `times.csv`: when each student handed in, as a platform exports it.
+//!
+//! Invariant: a row belongs to at most one student, and a name never overrides an ID.
 
-use super::class_list::Table;
-use super::{Index, MatchedClass, Person, cells};
+use super::cells;
+use super::index::{Index, only};
+use super::link::MatchedClass;
+use super::notes::Notes;
+use super::person::Person;
+use super::table::{self, Table, line_of};
 use crate::dates::{self, ParsedDate};
-use crate::intake::{Submission, TimeSource};
-use crate::naming::fuzzy_key;
-use anyhow::{Context, anyhow};
+use crate::intake::{Platform, Submission, TimeSource};
+use crate::naming::{fuzzy_key, normalize};
+use anyhow::{Context, anyhow, bail};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use std::collections::BTreeSet;
+use starter::course::read_file;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The titles of the column with the times, least ambiguous first: from Moodle's grading worksheet,
@@ -32,11 +39,37 @@ const TITLES: [&str; 13] = [
 /// The submission times of a class.
 #[derive(Clone, Debug, Default)]
 pub struct Times {
-    people: Vec<Person>,
-    /// The time of each person's latest attempt.
-    times: Vec<Timestamp>,
-    /// The IDs of those who are listed with several times.
-    repeated_ids: BTreeSet<String>,
+    entries: Vec<Entry>,
+    /// How the file was read.
+    notes: Notes,
+}
+
+/// The rows of one person.
+#[derive(Clone, Debug)]
+struct Entry {
+    person: Person,
+    /// The times of their attempts; empty if they have not handed in.
+    times: BTreeSet<Timestamp>,
+}
+
+/// Which student an entry belongs to, as a position in the class.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Owner {
+    ById(usize),
+    /// By name, or by the email address up to the `@`.
+    ByName(usize),
+    /// Several students have this name, or several entries do.
+    Ambiguous,
+    Unknown,
+}
+
+impl Owner {
+    fn student(self) -> Option<usize> {
+        match self {
+            Owner::ById(student) | Owner::ByName(student) => Some(student),
+            Owner::Ambiguous | Owner::Unknown => None,
+        }
+    }
 }
 
 impl Times {
@@ -46,7 +79,7 @@ impl Times {
     /// Returns an error if the file cannot be read or parsed. The message names the file and line,
     /// and says what to do.
     pub fn load(path: &Path, zone: &TimeZone) -> anyhow::Result<Times> {
-        let (text, name) = super::read(path)?;
+        let (text, name) = read_file(path)?;
         Times::parse(&text, zone).map_err(|error| anyhow!("{name}{error:#}"))
     }
 
@@ -56,119 +89,227 @@ impl Times {
     /// See [`Times::load`]. The message is meant to be appended to the file name.
     pub fn parse(text: &str, zone: &TimeZone) -> anyhow::Result<Times> {
         let table = Table::read(text)?;
-        let column = TITLES
-            .iter()
-            .find_map(|title| table.titles.iter().position(|cell| fuzzy_key(cell) == *title));
-        let column =
-            column.context(" has no column with the times. Name that column `submission time`")?;
+        let column = find_column(&table)
+            .context(" has no column with the times. Name that column `submission time`")?;
         let order = dates::Order::shown_by(table.rows.iter().filter_map(|row| row.get(column)));
+        let mut notes = Notes::default();
+        notes.shown.push(format!(
+            "the column `{}` is read as the submission time, in {} unless it names a zone{}",
+            cells::clean(&table.titles[column]),
+            zone.iana_name().unwrap_or("local time"),
+            order.map(|order| format!(", with the {order}")).unwrap_or_default()
+        ));
 
-        let mut times = Times::default();
-        for row in &table.rows {
-            let line = row.position().map_or(0, csv::Position::line);
-            let person = table.person(row).with_context(|| format!(", line {line}"))?;
-            let Some(person) = person else { continue };
-
-            // A cell without digits means that the student has not handed in.
+        let mut entries = BTreeMap::new();
+        let mut without_time = Vec::new();
+        for (person, row) in table.people(&mut notes)? {
+            let key = [&person.id, &person.email, &person.name].map(|word| normalize(word));
+            let entry = entries.entry(key).or_insert(Entry { person, times: BTreeSet::new() });
             let cell = cells::clean(row.get(column).unwrap_or_default());
-            if !cell.contains(|ch: char| ch.is_ascii_digit()) {
+            if has_digits(&cell) {
+                let line = line_of(row);
+                entry.times.insert(parse_time(&cell, zone, order).map_err(|cause| {
+                    anyhow!(
+                        ", line {line}: invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59"
+                    )
+                })?);
+            } else if !cells::is_empty(&cell) {
+                without_time.push(table::describe(row));
+            }
+        }
+
+        notes.list(&without_time, "rows", |rows| format!("found text but no time in {rows}"));
+        for note in &mut notes.shown {
+            *note = format!("The list of times: {note}.");
+        }
+        Ok(Times { entries: entries.into_values().collect(), notes })
+    }
+
+    /// Gives the submissions their times. A team's submission gets the latest time of those members
+    /// who have not handed in another.
+    pub fn apply(&self, submissions: &mut [Submission], class: &MatchedClass) -> Notes {
+        let owners = self.owners(class);
+        let index =
+            Index::new(&Vec::from_iter(self.entries.iter().map(|entry| entry.person.clone())));
+        let mut used = BTreeSet::new();
+        let mut by_name = Vec::new();
+        for submission in submissions {
+            let students = students_of(submission, class);
+            let mut found = BTreeSet::new();
+            for (position, (entry, owner)) in self.entries.iter().zip(&owners).enumerate() {
+                let is_theirs = owner.student().is_some_and(|student| students.contains(&student));
+                if entry.has_number_of(submission) && (is_theirs || owner.student().is_none()) {
+                    found.insert(position);
+                } else if is_theirs {
+                    found.insert(position);
+                    if let Owner::ByName(student) = owner {
+                        by_name.extend(entry.describe_guess(&class.people[*student].person));
+                    }
+                }
+            }
+
+            // Otherwise use the platform's names, unless a student could have forged them.
+            if found.is_empty() && !submission.may_be_forged {
+                for identity in &submission.submitters {
+                    found.extend(index.find(submission.platform, identity).unwrap_or_default());
+                }
+                found.retain(|entry| students.is_empty() || owners[*entry] == Owner::Unknown);
+            }
+
+            if let Some(time) = found.iter().flat_map(|entry| &self.entries[*entry].times).max() {
+                submission.set_time(*time, TimeSource::List);
+            }
+            used.extend(found);
+        }
+
+        let mut notes = self.notes.clone();
+        notes.list(&by_name, "rows", |rows| {
+            format!(
+                "The list of times has unknown IDs or addresses, so it is matched by name: {rows}."
+            )
+        });
+        self.note_unused_times(&used, &owners, &mut notes);
+        notes
+    }
+
+    /// Finds the student of each entry.
+    fn owners(&self, class: &MatchedClass) -> Vec<Owner> {
+        let students = class.people.iter().map(|student| student.person.clone());
+        let index = Index::new(&Vec::from_iter(students));
+        let mut owners = Vec::from_iter(self.entries.iter().map(|entry| entry.owner(&index)));
+
+        // A name is enough only if no other entry claims the student.
+        let mut claims = vec![0; class.people.len()];
+        for student in owners.iter().filter_map(|owner| owner.student()) {
+            claims[student] += 1;
+        }
+        for owner in &mut owners {
+            if matches!(*owner, Owner::ByName(student) if claims[student] > 1) {
+                *owner = Owner::Ambiguous;
+            }
+        }
+        owners
+    }
+
+    /// Notes the times that belong to no submission, or that a later attempt replaces.
+    fn note_unused_times(&self, used: &BTreeSet<usize>, owners: &[Owner], notes: &mut Notes) {
+        let mut unused = Vec::new();
+        let mut repeated = Vec::new();
+        let mut seen = BTreeSet::new();
+        for (position, Entry { person, times }) in self.entries.iter().enumerate() {
+            if times.is_empty() {
                 continue;
             }
-            let time = parse_time(&cell, zone, order).map_err(|cause| {
-                anyhow!(
-                    ", line {line}: invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59"
-                )
-            })?;
-            times.add(person, time);
-        }
-        Ok(times)
-    }
-
-    /// Adds a person's time. If they are listed already, the later time counts.
-    fn add(&mut self, mut person: Person, time: Timestamp) {
-        // Moodle writes `Participant 4711`, and puts the number into the name of the folder.
-        for word in ["Participant", "Teilnehmer/in"] {
-            if let Some(number) = person.id.strip_prefix(word) {
-                person.other_ids.push(number.trim().to_owned());
+            let is_seen = owners[position].student().is_some_and(|student| !seen.insert(student));
+            if !used.contains(&position) {
+                unused.push(person.display_name());
+            } else if times.len() > 1 || is_seen {
+                repeated.push(person.id.clone());
             }
         }
 
-        match self.people.iter().position(|other| other.id.eq_ignore_ascii_case(&person.id)) {
-            Some(index) => {
-                self.times[index] = self.times[index].max(time);
-                self.repeated_ids.insert(person.id);
-            }
-            None => {
-                self.people.push(person);
-                self.times.push(time);
-            }
-        }
-    }
-
-    /// Gives the submissions their times. A team's submission gets the latest time of its members.
-    /// Returns notes.
-    pub fn apply(&self, submissions: &mut [Submission], class: &MatchedClass) -> Vec<String> {
-        let index = Index::new(&self.people);
-        let mut unused_rows: BTreeSet<usize> = (0..self.people.len()).collect();
-        for submission in submissions {
-            let rows = find_rows(&index, submission, class);
-            if let Some(time) = rows.iter().map(|row| self.times[*row]).max() {
-                submission.set_time(time, TimeSource::List);
-            }
-            unused_rows.retain(|row| !rows.contains(row));
-        }
-
-        let mut notes = Vec::new();
-        if !unused_rows.is_empty() {
-            let names: Vec<String> =
-                unused_rows.iter().map(|row| self.people[*row].display_name()).collect();
-            notes
-                .push(format!("The list of times matches no submission for {}.", names.join(", ")));
-        }
-        if !self.repeated_ids.is_empty() {
-            let ids: Vec<&str> = self.repeated_ids.iter().map(String::as_str).collect();
-            notes.push(format!(
-                "The list of times has several attempts, of which the latest counts, for {}.",
-                ids.join(", ")
-            ));
-        }
-        notes
+        notes.list(&unused, "people", |names| {
+            format!("The list of times matches no submission for {names}.")
+        });
+        notes.list(&repeated, "people", |ids| {
+            format!(
+                "The list of times has several attempts, of which the latest counts, for {ids}."
+            )
+        });
     }
 }
 
-/// Parses a date with a time of day. The error says what is wrong with it.
+impl Entry {
+    fn owner(&self, class: &Index) -> Owner {
+        let Person { id, name, email, other_ids, .. } = &self.person;
+        let login = self.person.email_login();
+        if let Some(student) = class.by_id(email).and_then(only) {
+            return Owner::ById(student);
+        }
+
+        // An ID that stands in for a missing one proves nothing. Nor does one next to another
+        // student's name: the two lists may number people differently.
+        let namesakes = class.by_name(name);
+        for id in [id].into_iter().chain(other_ids).filter(|id| *id != login && *id != name) {
+            if let Some(student) = class.resolve_id(id).and_then(only)
+                && namesakes.is_none_or(|namesakes| namesakes.contains(&student))
+            {
+                return Owner::ById(student);
+            }
+        }
+
+        let candidates =
+            [namesakes, class.resolve_id(login), class.resolve_id(name), class.by_name(id)];
+        match candidates.into_iter().flatten().find_map(only) {
+            Some(student) => Owner::ByName(student),
+            None if candidates.iter().any(Option::is_some) => Owner::Ambiguous,
+            None => Owner::Unknown,
+        }
+    }
+
+    /// Moodle writes `Participant 4711`, and puts the number into the name of the folder. It is not
+    /// the student's ID.
+    fn has_number_of(&self, submission: &Submission) -> bool {
+        let words = ["Participant", "Teilnehmer/in"];
+        let Some(number) = words.iter().find_map(|word| self.person.id.strip_prefix(word)) else {
+            return false;
+        };
+        let mut identifiers =
+            submission.submitters.iter().flat_map(|identity| &identity.identifiers);
+        submission.platform == Platform::Moodle && identifiers.any(|word| word == number.trim())
+    }
+
+    /// Describes a match by name, if the entry's ID or address could be somebody else's.
+    fn describe_guess(&self, student: &Person) -> Option<String> {
+        let Person { id, name, email, .. } = &self.person;
+        let has_other_email = !email.is_empty() && !student.email.is_empty();
+        let has_other_id = id != name && id != self.person.email_login();
+        let word = if has_other_email { email } else { id };
+        (has_other_email || has_other_id).then(|| format!("`{word}` as {}", student.display_name()))
+    }
+}
+
+/// Returns the students whose times apply to a submission: its submitters, and those for whom it
+/// counts and who have submitted nothing.
+fn students_of(submission: &Submission, class: &MatchedClass) -> BTreeSet<usize> {
+    let mut students = class.submitters.get(&submission.id).cloned().unwrap_or_default();
+    for (position, student) in class.people.iter().enumerate() {
+        if student.submission.as_ref() == Some(&submission.id)
+            && !class.submitters.values().any(|submitters| submitters.contains(&position))
+        {
+            students.insert(position);
+        }
+    }
+    students
+}
+
+/// Returns the column with the best title. One with words only, such as `yes` and `no` below
+/// `submitted`, is the last choice.
+fn find_column(table: &Table) -> Option<usize> {
+    let mut candidates = Vec::new();
+    for (column, title) in table.titles.iter().map(fuzzy_key).enumerate() {
+        if let Some(rank) = TITLES.iter().position(|known| *known == title) {
+            let values = || table.rows.iter().filter_map(|row| row.get(column));
+            let has_only_words = !values().any(has_digits) && !values().all(cells::is_empty);
+            candidates.push((has_only_words, rank, column));
+        }
+    }
+    candidates.into_iter().min().map(|(_, _, column)| column)
+}
+
+fn has_digits(cell: &str) -> bool {
+    cell.contains(char::is_numeric)
+}
+
+/// Parses a date with a time of day.
 fn parse_time(
     cell: &str,
     zone: &TimeZone,
     order: Option<dates::Order>,
-) -> Result<Timestamp, String> {
+) -> anyhow::Result<Timestamp> {
     match dates::parse_cell(cell, zone, order) {
         Ok(ParsedDate::Local(time) | ParsedDate::Exact(time)) => Ok(time),
-        Ok(ParsedDate::Day(_)) => Err("the time of day is missing".to_owned()),
-        Err(error) => Err(error.to_string()),
+        Ok(ParsedDate::Day(_)) => bail!("the time of day is missing"),
+        Err(error) => bail!("{error}"),
     }
-}
-
-/// Returns the positions of a submission's owners in the list of times, which `index` covers.
-fn find_rows(index: &Index, submission: &Submission, class: &MatchedClass) -> BTreeSet<usize> {
-    // Look up the submitters as the platform names them, unless a student could have forged that.
-    let mut rows = BTreeSet::new();
-    if !submission.may_be_forged {
-        for identity in &submission.submitters {
-            rows.extend(index.find(submission.platform, identity).unwrap_or_default());
-        }
-    }
-
-    // Also look up the students for whom it counts, by their first identifier that is unambiguous.
-    // The list may know them by an ID that only the class list connects with the submission.
-    for owner in &class.people {
-        if owner.submission.as_ref() != Some(&submission.id) {
-            continue;
-        }
-        let Person { id, email, name, other_ids, .. } = &owner.person;
-        let words = [id, email].into_iter().chain(other_ids).chain([name]);
-        let mut candidates = words.map(|word| index.resolve_name(word));
-        rows.extend(candidates.find(|people| people.len() == 1).unwrap_or_default());
-    }
-    rows
 }

@@ -81,7 +81,8 @@ fn the_run_reports_which_attempt_counts() {
     let matches = people::link(None, &contents.submissions);
     let notes = Times::parse(text, &rubric("").time_zone())
         .expect(text)
-        .apply(&mut contents.submissions, &matches);
+        .apply(&mut contents.submissions, &matches)
+        .shown;
     assert_note(&notes, "of which the latest counts, for ana.");
     assert_note(&notes, "matches no submission for zoe.");
 }

@@ -63,6 +63,17 @@ fn canvas_export_changes_only_the_points() {
 }
 
 #[test]
+fn line_breaks_in_cells_and_equal_logins_are_valid() {
+    let canvas = CANVAS.replace("\"A, B\"", "\"A,\nB, C\"");
+    let (text, _) = fill_text(&canvas, Platform::Canvas, &class(), false);
+    assert!(text.contains("C\",3,2.5,") && text.contains("bob,A,4,7.5,"), "{text}");
+
+    let moodle = format!("{MOODLE}Al;Six;;al@x.edu;-;-;1\r\nAl;Ten;;al@y.edu;-;-;1\r\n");
+    let (text, _) = fill_text(&moodle, Platform::Moodle, &class(), false);
+    assert!(text.contains("bob@example.edu;7,5;"), "{text}");
+}
+
+#[test]
 fn moodle_export_preserves_the_number_format() {
     let (text, notes) = fill_text(MOODLE, Platform::Moodle, &class(), false);
     let expected = MOODLE.replace("edu;-;-", "edu;2,5;-").replace("3,50;40", "7,5;40");

@@ -123,6 +123,10 @@ fn invalid_files_are_rejected_with_a_reason() {
     assert_rejected("id,extra days\nalice,two\n", "invalid number of extra days `two`");
     assert_rejected("id,extra days\nalice,-1\n", "invalid number of extra days `-1`");
     assert_rejected("id,name\nalice,\"Alice\nbob,Bob\n", "line 2: missing closing quote");
+    assert_rejected("id\nana\n\n\"ben\ncem\n", "line 4: missing closing quote");
+    assert_rejected("id,name\na,\"Ana\nb,\"Ben\"\n", "line 2: missing closing quote");
+    assert_rejected("id,lab2 team,Lab 2 group\n", "`lab2 team` and `Lab 2 group` have the same");
+    assert_rejected("Name,Vorname\nMeier,Ana\nMeier,Ben\n", "tell them apart in a column `id`");
     let typo = ClassList::parse("id,name,exta days\nalice,Alice,2\n").expect("a list");
     assert!(typo.notes[0].contains("did you mean `extra days`?"), "{typo:?}");
 }

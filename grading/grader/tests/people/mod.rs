@@ -2,6 +2,7 @@
 
 mod adjustments;
 mod class_list;
+mod guesses;
 mod late;
 mod link;
 mod rubric;
