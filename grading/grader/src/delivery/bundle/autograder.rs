@@ -25,7 +25,6 @@ use crate::sandbox::{Level, Sandbox};
 use anyhow::anyhow;
 use labrpc::atomic;
 use labs::error::CliError;
-use labs::files::Files;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -122,7 +121,7 @@ fn prepare(root: &Path, config: &BundleConfig) -> Result<ExitCode, CliError> {
     };
     let artifacts = KitArtifacts::for_parts(&kit, &workshop, &parts)?;
     if parts.iter().any(|part| kit.student_files.needs_only_raft(part)) {
-        workshop.build(&kit, &Files::new(), Product::Cores)?;
+        workshop.build_starter(&kit, Product::Cores)?;
     }
     let tests = artifacts.listed_tests.iter().filter(|test| parts.contains(&test.part));
     say!("{} tests are ready.", tests.count());
