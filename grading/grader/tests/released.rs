@@ -1,13 +1,16 @@
-//! A class that was graded with a release is regraded with the same tests and points, under today's
-//! names.
+//! A class that was graded with a release opens with the same points. It is regraded with the same
+//! tests, under today's names.
 
-use crate::support::listed_test;
+use crate::support::{listed_test, temp_dir, write_grades};
+use flate2::read::GzDecoder;
 use grader::grades::record::Student;
+use grader::grades::store::Store;
 use grader::people::Rubric;
 use grader::runner::original_tests::OriginalTests;
 use labs::git::Git;
+use labs::student_files::{self, StudentFiles};
 use scenario::line::Listed;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Returns the tests in a chapter's table, which `cargo kit book --check` compares with the test
 /// programs.
@@ -24,23 +27,24 @@ fn tests(part: &str, chapter: &str) -> Vec<Listed> {
 
 pub(crate) fn a_released_class_keeps_its_tests_and_points() {
     testkit::program("git");
-    for release in ["d487ff12", "7ad07852"] {
+    for release in ["d487ff12", "7ad07852", "8675392e"] {
         assert_tests_and_points_are_kept(release);
     }
 }
 
 fn assert_tests_and_points_are_kept(release: &str) {
     let root = testkit::workspace_root();
-    // No release has a standalone lab.
-    let parts =
-        crate::intake::student_file_list().parts.into_iter().filter(|part| !part.standalone);
-    for part in parts.map(|part| part.lab) {
-        let path = format!("labs/book/src/{part}.md");
-        let Ok(chapter) = Git::at(root).run(&["show", &format!("{release}:{path}")]) else {
+    let show = |path: &str| {
+        Git::at(root).run(&["show", &format!("{release}:{path}")]).unwrap_or_else(|_| {
             testkit::missing(format!(
                 "this checkout lacks commit {release}; run `git fetch --unshallow`"
             ))
-        };
+        })
+    };
+    let list = StudentFiles::parse(&show(student_files::PATH)).expect("the list is readable");
+    for part in list.parts.into_iter().map(|part| part.lab) {
+        let path = format!("labs/book/src/{part}.md");
+        let chapter = show(&path);
         let released_tests = tests(&part, &chapter);
         let mut current_tests = tests(
             &part,
@@ -75,5 +79,31 @@ fn assert_tests_and_points_are_kept(release: &str) {
             )
         };
         assert_eq!(points_by_number(&current_tests), points_by_number(&released_tests), "{part}");
+    }
+}
+
+/// The archive has a grades folder that `8675392e` wrote for labs 2A and 2B, without its pages. Ana's
+/// earlier commit counts, and Ben's lab 2B is capped. Cy and Dee are a late team with one late day
+/// each, and Dee has an extension. Eve has handed in nothing.
+pub(crate) fn released_grades_open_with_the_same_points() {
+    let folder = temp_dir();
+    let archive = GzDecoder::new(&include_bytes!("released/8675392e.tar.gz")[..]);
+    tar::Archive::new(archive).unpack(folder.path()).expect("the folder is writable");
+    let store = Store::open(&folder.path().join("grades")).expect("it has grades");
+    let written_grades = || {
+        let grades: Value = store.read_json("grades.json").expect("it is JSON").expect("it exists");
+        let fields = ["/id", "/points", "/late_days", "/parts/lab2a/files", "/parts/lab2b/files"];
+        let students = grades["students"].as_array().into_iter().flatten();
+        Vec::from_iter(students.map(|student| fields.map(|field| student.pointer(field).cloned())))
+    };
+
+    // The second round reads the ledger as today's kit has written it.
+    let released = written_grades();
+    for _ in 0..2 {
+        let rows = write_grades(&store).rows;
+        let points = Vec::from_iter(rows.iter().map(|row| row.points("lab2").points));
+        assert_eq!(points, [50.0, 37.5, 40.0, 45.0, 0.0]);
+        assert_eq!(written_grades(), released);
+        assert!(rows.iter().all(|row| row.member.flags.is_empty() && row.caveats.is_empty()));
     }
 }

@@ -22,6 +22,7 @@ fn main() -> std::process::ExitCode {
         real_submissions::the_latest_or_the_active_attempt_counts,
         real_submissions::only_a_students_own_changes_to_the_kit_are_named,
         released::a_released_class_keeps_its_tests_and_points,
+        released::released_grades_open_with_the_same_points,
         repository::the_last_commit_counts,
         repository::a_failure_of_git_holds_an_earlier_version,
         repository::a_failure_of_git_never_shortens_the_history,
