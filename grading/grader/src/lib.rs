@@ -4,6 +4,7 @@
 //! - `text`, `say`, `html`, `naming` and `disk` are small helpers
 //! - `intake` finds submissions and extracts the students' files
 //! - `people` reads the class list, the times and the adjustments
+//! - `comparison` finds code that equals the solution or other code
 //! - `grades` decides which versions can count and what they earn, and stores the results
 //! - `sandbox` isolates compilers and students' programs, and `runner` builds and tests versions
 //! - `page` renders grades as web pages, and `report` writes them to the grades folder
@@ -25,6 +26,7 @@ mod say;
 
 pub mod cli;
 pub mod commands;
+pub mod comparison;
 pub mod delivery;
 mod disk;
 pub mod exam;

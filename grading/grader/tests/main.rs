@@ -1,5 +1,6 @@
 //! Tests of the grader: a single program with one module per topic.
 
+mod comparison;
 mod course;
 #[cfg(unix)]
 mod crashes;

@@ -5,10 +5,10 @@
 //! *bundle* is a copy of the grader that runs on a course platform; it has a pregenerated starter,
 //! and only the released solutions.
 
+use crate::comparison::Solution;
 use crate::grades::record::is_selected;
 use crate::grades::released::Releases;
 use crate::grades::store::Store;
-use crate::runner::python;
 use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -265,31 +265,18 @@ impl Kit {
         Ok(text.with_context(|| format!("cannot read {PYTHON_CORE}"))?.replace("\r\n", "\n"))
     }
 
-    /// Returns whether a part's files have all functions of the reference solution, ignoring
-    /// comments, layout and the functions of other parts.
-    pub fn is_solution(&self, lab: &str, files: &Files) -> bool {
-        if let Some(submitted) = files.get(PYTHON_CORE)
-            && self.has_python_version(lab)
-        {
-            let solution = self.python_solution().unwrap_or_default();
-            return python::is_solution(&solution, lab, &String::from_utf8_lossy(submitted));
+    /// Returns the solution in both languages, for comparisons.
+    pub fn solution(&self) -> Solution {
+        let mut files = self.reference.clone();
+        if let Ok(text) = self.python_solution() {
+            files.insert(PYTHON_CORE.to_owned(), text.into_bytes());
         }
+        Solution { list: self.student_files.clone(), files }
+    }
 
-        let mut has_functions = false;
-        for (path, solution) in &self.reference {
-            if !self.student_files.owns(lab, path) {
-                continue;
-            }
-            let submitted = files.get(path).map_or(&[][..], Vec::as_slice);
-            let submitted = bare_code(&String::from_utf8_lossy(submitted));
-            for body in function_bodies(&String::from_utf8_lossy(solution), lab) {
-                if !submitted.contains(&body) {
-                    return false;
-                }
-                has_functions = true;
-            }
-        }
-        has_functions
+    /// Returns whether these files have [a copy](Solution::is_copied_in) of a part's solution.
+    pub fn is_solution(&self, lab: &str, files: &Files) -> bool {
+        self.solution().is_copied_in(lab, files)
     }
 
     /// Fails if the value of `--solved` is an unknown or standalone part.
@@ -316,30 +303,6 @@ impl Kit {
         let solution = files.filter_map(|file| self.reference.get_key_value(file));
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
     }
-}
-
-/// Returns the [bare](bare_code) function bodies in a file of the solution, except those that
-/// students write in a part other than `lab`.
-fn function_bodies(solution: &str, lab: &str) -> Vec<String> {
-    let regions = mutants::regions::find(solution).unwrap_or_default();
-    let other_parts = regions.iter().filter(|region| region.lab != lab);
-    let other_bodies: Vec<String> =
-        other_parts.map(|region| bare_code(region.body(solution))).collect();
-
-    let mut bodies = Vec::new();
-    for function in mutants::bodies(solution).unwrap_or_default() {
-        let body = bare_code(&solution[function.bytes]);
-        if !other_bodies.contains(&body) {
-            bodies.push(body);
-        }
-    }
-    bodies
-}
-
-/// Returns code without comments, and without the characters that a formatter adds or removes.
-fn bare_code(text: &str) -> String {
-    let tokens = fingerprint::tokens(text).unwrap_or_else(|_| text.to_owned());
-    tokens.replace(|ch: char| ch.is_whitespace() || "{},;\\".contains(ch), "")
 }
 
 /// Returns the hash of everything in the kit that can change a result. It is the same in a course

@@ -77,22 +77,3 @@ pub(crate) fn judge(judge: &Binary, command: &str, seeds: Seeds) -> Binary {
     let judge = judge.with_launcher(Vec::new());
     judge.with_variable(COMMAND_VAR, command).with_variable(SAMPLE_VAR, &sample_seed.to_string())
 }
-
-/// Returns whether a core has all of a part's functions from `solution`, ignoring comments and
-/// layout.
-pub(crate) fn is_solution(solution: &str, lab: &str, submitted: &str) -> bool {
-    let submitted = bare_code(submitted);
-    let mut regions = starter::python::regions(solution).unwrap_or_default();
-    regions.retain(|region| region.lab == lab);
-    !regions.is_empty()
-        && regions.into_iter().all(|region| submitted.contains(&bare_code(&solution[region.body])))
-}
-
-/// Returns code without comments, and without the characters that a formatter changes.
-fn bare_code(text: &str) -> String {
-    let mut code = String::new();
-    for line in text.lines() {
-        code += line.split('#').next().unwrap_or_default();
-    }
-    code.replace(|ch: char| ch.is_whitespace() || "(),;\\'\"".contains(ch), "")
-}
