@@ -118,7 +118,7 @@ fn each_solved_part_is_recognized_and_no_stubs_are() -> anyhow::Result<()> {
 #[test]
 fn a_renamed_solution_is_noted_but_not_withheld() {
     for path in [ELECTION, PYTHON_CORE] {
-        let files = file(path, &source(path).replace("is_free", "may_vote"));
+        let files = file(path, &source(path).replace("free", "unbound"));
         assert_eq!(fingerprint("lab2a", &files), REFERENCE, "{path}");
         assert!(!SOLUTION.is_copied_in("lab2a", &files), "{path}");
     }
