@@ -2,7 +2,7 @@
 
 use crate::intake::{ELECTION, Fixture, student_file_list};
 use crate::repository::{git_at, try_git};
-use crate::support::run_grade;
+use crate::support::{plain_checkout, run_grade};
 use grader::intake::{History, Submission};
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -71,6 +71,59 @@ pub(crate) fn repositories_are_cloned_and_updated_whatever_their_branch() {
         assert_eq!(git(&course, folder, "for-each-ref refs/remotes/replaced"), "");
     }
     assert_eq!(clone(&course, &options, 0).matches("unchanged").count(), 4);
+}
+
+pub(crate) fn unusual_names_and_settings_stop_no_update() {
+    let ids = ["o'brien", "a&b", "file", "encoded", "renamed", "shared"];
+    let course = course(&ids.map(|id| (id, "main")));
+    for (id, file, text) in [
+        ("file", "HEAD", &b""[..]),
+        ("encoded", "notes.txt", b"\xff\xfea\0"),
+        ("encoded", ".gitattributes", b"*.txt working-tree-encoding=UTF-16"),
+    ] {
+        course.add(&format!("server/{id}/{file}"), text);
+        git(&course, &format!("server/{id}"), &format!("add {file}"));
+        git(&course, &format!("server/{id}"), "commit -qm more");
+    }
+    clone(&course, &[], 0);
+
+    // `git clone` writes these if the instructor's own settings ask for it.
+    git(&course, "class/shared", "init -q --shared=group");
+    git(&course, "class/shared", "config branch.main.rebase true");
+    for branch in ["main/2", "main"] {
+        git(&course, "server/renamed", &format!("branch -m {branch}"));
+        for id in ids {
+            commit(&course, &format!("server/{id}"), branch);
+        }
+        clone(&course, &[], 0);
+        for id in ids {
+            assert_eq!(code(&course, &format!("class/{id}")), branch, "{id}");
+        }
+    }
+}
+
+pub(crate) fn teams_are_those_of_a_run() {
+    let course = course(&[("team1", "main")]);
+    let checkout = plain_checkout();
+    let [class, url] =
+        ["class", "server/{group}"].map(|name| course.path().join(name).display().to_string());
+    for (rules, list) in [
+        ("", "id,group\nana,team1\nbob,Team1\n"),
+        ("teams = 'team'", "id,groups\nana,\"Monday, team1\"\nbob,\"Friday, team1\"\n"),
+    ] {
+        course.add("class/rubric.toml", rules.as_bytes());
+        course.add("class/class.csv", list.as_bytes());
+        let (_, output) = run_grade(&checkout, &["clone", &class, "--url", &url]);
+        assert!(output.contains("1 of 1 repositories"), "{output}");
+    }
+}
+
+pub(crate) fn the_example_class_has_committed_all_its_work() {
+    let class = Fixture::new();
+    run_grade(plain_checkout(), &["example", "--out", &class.path().to_string_lossy()]);
+    for id in ["alice", "half-done"] {
+        assert_eq!(git(&class, id, "status --porcelain"), "", "{id}");
+    }
 }
 
 pub(crate) fn rewritten_history_stays_available() {

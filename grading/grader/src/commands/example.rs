@@ -65,8 +65,10 @@ fn commit_parts(kit: &Kit, files: &Files, folder: &Path) -> anyhow::Result<()> {
     Git::at(folder).run(&["symbolic-ref", "HEAD", "refs/heads/main"])?;
     commit_all(folder, 0, "Add the starter")?;
 
-    let parts = kit.student_files.parts.iter().filter(|part| !part.standalone);
-    for (week, part) in (1..).zip(parts) {
+    // Lab 0 is outside the sequence, and takes no week.
+    let mut week = 0;
+    for part in &kit.student_files.parts {
+        week += u64::from(!part.standalone);
         let mut part_files = files.clone();
         part_files.retain(|path, _| part.files.contains(path));
         files::write(&part_files, folder)?;

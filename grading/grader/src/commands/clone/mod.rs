@@ -4,14 +4,16 @@ mod git;
 mod repository;
 
 use crate::cli::CloneArguments;
-use crate::commands::class::CLASS_LIST;
+use crate::commands::class::{CLASS_LIST, RUBRIC};
 use crate::naming;
-use crate::people::{ClassList, Person};
+use crate::people::{ClassList, Person, Rubric};
 use crate::report::summary::file_name;
+use crate::runner::kit::Kit;
+use crate::runner::prepared::KitArtifacts;
 use crate::text::single_line;
 use anyhow::{Context, bail};
 use labs::error::CliError;
-use repository::Repository;
+use repository::{Repository, is_same_url};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -57,8 +59,18 @@ fn read_people(arguments: &CloneArguments) -> anyhow::Result<Vec<Person>> {
             arguments.class.join(CLASS_LIST).display()
         );
     };
-    let mut people = ClassList::load_people(&path)?;
+    let mut people = match rules_with_teams(&arguments.class) {
+        Some(rubric) => ClassList::load(&path, &rubric)?.people,
+        None => ClassList::load_people(&path)?,
+    };
     people.retain(|person| !person.standing.has_left);
+
+    // Compare teams as a run does, and use the first spelling of each.
+    let mut spellings = BTreeMap::new();
+    for Person { group, .. } in &mut people {
+        let first = spellings.entry(naming::normalize(group)).or_insert_with(|| group.clone());
+        group.clone_from(first);
+    }
 
     if let Some(pattern) = &arguments.url {
         if !pattern.contains("{id}") && !pattern.contains("{group}") {
@@ -79,6 +91,20 @@ fn read_people(arguments: &CloneArguments) -> anyhow::Result<Vec<Person>> {
     Ok(people)
 }
 
+/// Returns the course's rules, if they say which groups are teams. Cloning also works outside a
+/// checkout, and must not miss a deadline because of a mistake in the rubric.
+fn rules_with_teams(class: &Path) -> Option<Rubric> {
+    let kit = Kit::discover().ok()?;
+    let path = naming::find_file(class, RUBRIC).ok()?;
+    match kit.rubric(&KitArtifacts::stored_tests(&kit), path.as_deref(), Rubric::default()) {
+        Ok(rubric) => rubric.teams.is_some().then_some(rubric),
+        Err(error) => {
+            note!("{error}");
+            None
+        }
+    }
+}
+
 /// Returns a repository for each student, or one for a team whose members name no other.
 fn plan(people: &[Person], arguments: &CloneArguments, failures: &mut Failures) -> Vec<Repository> {
     let mut repositories: Vec<Repository> = Vec::new();
@@ -95,19 +121,20 @@ fn plan(people: &[Person], arguments: &CloneArguments, failures: &mut Failures) 
         }
 
         // Name the folder after the team if it has a single URL, and otherwise after the student.
-        let has_one_url =
-            members_with_url.iter().all(|member| member.repository == person.repository);
+        let has_one_url = members_with_url
+            .iter()
+            .all(|member| is_same_url(&member.repository, &person.repository));
         let name = if has_one_url && team.len() > 1 {
             team_folder(members_with_url[0])
         } else {
-            file_name(&person.id)
+            student_folder(person)
         };
         let folder = arguments.class.join(&name);
         let url = absolute_url(&person.repository);
 
         // Skip a folder that is already planned: for a teammate, or for a clashing ID.
         match repositories.iter().find(|other| other.folder == folder) {
-            Some(other) if other.url == url => continue,
+            Some(other) if is_same_url(&other.url, &url) => continue,
             Some(_) => {
                 let cause = format!("another repository needs the folder {name}. Change an ID");
                 failures.insert(person.id.clone(), cause);
@@ -116,7 +143,7 @@ fn plan(people: &[Person], arguments: &CloneArguments, failures: &mut Failures) 
             None => {}
         }
 
-        if let Some(other) = repositories.iter().find(|other| other.url == url) {
+        if let Some(other) = repositories.iter().find(|other| is_same_url(&other.url, &url)) {
             note!("{} and {name} have the same URL, but are not one team", other.name());
         }
         let timeout = Duration::from_secs(arguments.timeout.get());
@@ -129,13 +156,23 @@ fn is_same_team(person: &Person, other: &Person) -> bool {
     person.id == other.id || (!person.group.is_empty() && person.group == other.group)
 }
 
+/// Returns the student's ID if a folder can have that name. A run matches no other spelling.
+fn student_folder(person: &Person) -> String {
+    let is_unsafe = |ch: char| ch.is_control() || r#"/\:*?"<>|"#.contains(ch);
+    if person.id.starts_with('.') || person.id.contains(is_unsafe) {
+        file_name(&person.id)
+    } else {
+        person.id.clone()
+    }
+}
+
 /// Returns a name by which the grader matches a folder to this member's team.
 fn team_folder(member: &Person) -> String {
     let without_spaces = member.group.replace(' ', "-");
     if file_name(&without_spaces) == without_spaces {
         member.group.clone()
     } else {
-        file_name(&member.id)
+        student_folder(member)
     }
 }
 

@@ -15,12 +15,13 @@ const ORIGIN: &str = "refs/remotes/origin/";
 
 /// The settings that name no program, by section and last word. A student can upload a folder with
 /// any `.git/config`.
-const SAFE_SETTINGS: [(&str, &[&str]); 6] = [
+const SAFE_SETTINGS: [(&str, &[&str]); 7] = [
     ("core", &["repositoryformatversion", "filemode", "bare", "logallrefupdates"]),
-    ("core", &["ignorecase", "precomposeunicode", "symlinks"]),
+    ("core", &["ignorecase", "precomposeunicode", "symlinks", "sharedrepository"]),
+    ("receive", &["denynonfastforwards"]),
     ("extensions", &["objectformat", "refstorage"]),
     ("remote", &["url", "fetch"]),
-    ("branch", &["remote", "merge"]),
+    ("branch", &["remote", "merge", "rebase", "vscode-merge-base"]),
     ("lfs", &["repositoryformatversion", "access"]),
 ];
 
@@ -61,7 +62,10 @@ impl Repository {
         // A student's `.gitattributes` could otherwise make unchanged files look edited.
         let clone = scratch.path().join("clone");
         std::fs::create_dir_all(clone.join(".git/info"))?;
-        std::fs::write(clone.join(".git/info/attributes"), "* -text -ident\n")?;
+        std::fs::write(
+            clone.join(".git/info/attributes"),
+            "* -text -ident !working-tree-encoding\n",
+        )?;
 
         check_out_default_branch(&Git::new(&clone, self.timeout)?)?;
         std::fs::rename(&clone, &self.folder)
@@ -130,7 +134,11 @@ pub(super) fn settings(folder: &Path, timeout: Duration) -> anyhow::Result<Optio
 /// Returns whether these are the settings of a clone of this URL.
 pub(super) fn has_origin(settings: &[Setting], url: &str) -> bool {
     let origin = settings.iter().find(|setting| setting.key == "remote.origin.url");
-    origin.is_some_and(|origin| without_suffix(&origin.value) == without_suffix(url))
+    origin.is_some_and(|origin| is_same_url(&origin.value, url))
+}
+
+pub(super) fn is_same_url(left: &str, right: &str) -> bool {
+    without_suffix(left) == without_suffix(right)
 }
 
 fn without_suffix(url: &str) -> &str {
@@ -184,7 +192,7 @@ fn update(git: &Git) -> anyhow::Result<&'static str> {
     if git.run(&["rev-parse", "HEAD"])? == before {
         return Ok("unchanged");
     }
-    if !before.is_empty() && !git.run(&["rev-list", "-1", &before, "^HEAD"])?.is_empty() {
+    if !before.is_empty() && !git.run(&["rev-list", "-1", &before, "^HEAD", "--"])?.is_empty() {
         return Ok("updated; its history was rewritten, and the earlier commits are kept");
     }
     Ok("updated")
@@ -205,6 +213,14 @@ fn check_out_default_branch(git: &Git) -> anyhow::Result<()> {
     let head = listing.strip_prefix("ref: refs/heads/").and_then(|rest| rest.split('\t').next());
     let branch = default_branch(git, head.unwrap_or_default())?;
     let remote = format!("{ORIGIN}{branch}");
+
+    // Git cannot have both `lab` and `lab/2`, so a new default branch replaces the old one.
+    let local = git.run(&["for-each-ref", "--format=%(refname:strip=2)", "refs/heads"])?;
+    for old in local.lines() {
+        if branch.starts_with(&format!("{old}/")) || old.starts_with(&format!("{branch}/")) {
+            git.run(&["branch", "--move", "--", old, &branch])?;
+        }
+    }
 
     // Staff's notes may be in a file that the student's `.gitignore` hides.
     git.run(&["checkout", "--quiet", "--no-overwrite-ignore", &format!("-B{branch}"), &remote])?;
