@@ -1,12 +1,12 @@
 //! The command line: its commands, options and help.
 
-use crate::delivery::cli::GradesArgument;
+use crate::delivery::cli::{Command as Delivery, GradesArgument};
 use crate::grades::decisions::Verdict;
 use crate::sandbox::Level;
 use anyhow::{Context, anyhow};
 use clap::{Args, Parser, Subcommand};
 use std::num::{NonZeroU64, NonZeroUsize};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The instructor's command line.
 #[derive(Debug, Parser)]
@@ -35,9 +35,9 @@ pub enum Command {
     )]
     Clone(CloneArguments),
     /// Grade all submissions in a folder.
-    #[command(after_help = "Example:\n  cargo grade run class --out grades\n\nExit code 0: all \
-                      submissions were graded; 1: the kit or the machine is at fault; 2: invalid \
-                      arguments or input.")]
+    #[command(after_help = "Example:\n  cargo grade run class --out grades\n\nExit code 0: the \
+                      run has finished, even if tests await review; 1: the kit or the machine has \
+                      stopped it; 2: invalid arguments or input.")]
     Run(RunArguments),
     /// Show why a student's code failed, exactly as the student would see it.
     #[command(
@@ -59,7 +59,7 @@ pub enum Command {
     #[command(
         allow_missing_positional = true,
         after_help = "Examples:\n  cargo grade settle alice grade\n  cargo grade settle bob zero \
-                      --why 'copied from the solution'\n  cargo grade settle carol keep --part \
+                      --why 'no lab files'\n  cargo grade settle carol keep --part \
                       lab2a\n  cargo grade settle --all lower\n\nA decision on a held submission \
                       applies only to the files that were reviewed."
     )]
@@ -107,6 +107,8 @@ pub enum Command {
     )]
     Exam(ExamArguments),
     /// Publish the grades of a final run, with its seeds, hidden results and secret tests.
+    #[command(after_help = "This cannot be undone. If students still have time for a part, the \
+                      command first names them, and at a terminal asks whether to continue.")]
     Publish(PublishArguments),
     /// Check how well this machine isolates students' programs, and suggest improvements.
     Doctor,
@@ -114,12 +116,36 @@ pub enum Command {
     Selftest(crate::selftest::SelftestArguments),
     #[command(flatten)]
     #[allow(missing_docs)]
-    Delivery(crate::delivery::cli::Command),
+    Delivery(Delivery),
+}
+
+impl Command {
+    /// Returns the grades folder that no other command may change while this one runs.
+    pub fn exclusive_folder(&self) -> Option<&Path> {
+        let folder = match self {
+            Command::Run(arguments) if !arguments.dry_run => &arguments.out,
+            Command::Rerun(arguments) => &arguments.grades.grades,
+            Command::Adjust(arguments) => &arguments.grades.grades,
+            Command::Settle(arguments) => &arguments.grades.grades,
+            Command::Choose(arguments) => &arguments.grades.grades,
+            Command::Release(arguments) => &arguments.grades.grades,
+            Command::Publish(arguments) => &arguments.grades.grades,
+            Command::Archive(arguments) => &arguments.grades.grades,
+            Command::Exam(arguments) if arguments.returned.is_some() => &arguments.grades.grades,
+            Command::Delivery(Delivery::Pages(arguments)) => &arguments.grades.grades,
+            Command::Delivery(Delivery::Merge(arguments)) => &arguments.out,
+            _ => return None,
+        };
+        Some(folder)
+    }
 }
 
 /// Arguments of `publish`.
 #[derive(Debug, Args)]
 pub struct PublishArguments {
+    /// Show the points of secret tests, but not their names, text or reports.
+    #[arg(long)]
+    pub keep_secret: bool,
     /// Only this part, for example lab2b. Repeatable.
     #[arg(long, value_name = "PART")]
     pub part: Vec<String>,
@@ -314,6 +340,9 @@ pub struct RunArguments {
     /// List who submitted what and when, and who is late, without grading anything.
     #[arg(long)]
     pub dry_run: bool,
+    /// Confirm that the course file or secret tests of the last run were removed on purpose.
+    #[arg(long)]
+    pub allow_missing: bool,
     /// Number of submissions to grade in parallel [default: one per processor].
     #[arg(long, short, value_name = "J")]
     pub jobs: Option<NonZeroUsize>,

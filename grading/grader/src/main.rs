@@ -2,11 +2,13 @@
 
 use clap::Parser;
 use grader::cli::{Cli, Command};
-use grader::{
-    commands::adjust, commands::archive, commands::checkout, commands::choose, commands::class,
-    commands::clone, commands::diff, commands::example, commands::locked, commands::release,
-    commands::settle, commands::show, delivery, exam, interview, sandbox, selftest,
+use grader::commands::{
+    adjust, archive, checkout, choose, class, clone, diff, example, locked, publish, release,
+    settle, show,
 };
+use grader::grades::lock::Lock;
+use grader::grades::store::Store;
+use grader::{delivery, exam, interview, sandbox, selftest};
 use labs::error::CliError;
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -23,7 +25,13 @@ fn main() -> ExitCode {
     if let Some(program) = command_line.strip_prefix(&[OsString::from(locked::COMMAND)]) {
         return finish(locked::main(program));
     }
-    let result = match Cli::parse().command {
+
+    // A command that creates the grades folder locks it then.
+    let command = Cli::parse().command;
+    let store = command.exclusive_folder().and_then(|folder| Store::open(folder).ok());
+    let _lock = store.map(|store| Lock::acquire(&store.path));
+
+    let result = match command {
         Command::Example(arguments) => example::main(&arguments),
         Command::Clone(arguments) => clone::main(&arguments),
         Command::Run(arguments) => class::main(&arguments),
@@ -37,7 +45,7 @@ fn main() -> ExitCode {
         Command::Diff(arguments) => diff::main(&arguments),
         Command::Archive(arguments) => archive::main(&arguments),
         Command::Rehearse(arguments) => archive::rehearse(&arguments),
-        Command::Publish(arguments) => class::publish(&arguments),
+        Command::Publish(arguments) => publish::main(&arguments),
         Command::Exam(arguments) => exam::main(&arguments),
         Command::Interview(arguments) => interview::main(&arguments),
         Command::Doctor => Ok(sandbox::doctor::main()),

@@ -20,7 +20,7 @@ const COURSE: &str = "parts = ['lab1', 'lab2a', 'lab2b']\n[points]\nlab2a = 40\n
 const SCRIPT: &str = "# A vote is final.\nservers s1 s2 s3\n";
 
 /// Returns a copy of the kit with a course file and secret tests.
-fn course() -> (tempfile::TempDir, Kit) {
+pub(crate) fn course() -> (tempfile::TempDir, Kit) {
     let folder = plain_checkout();
     let root = folder.path();
     write_file(root.join("labs/course.toml"), COURSE);
@@ -31,7 +31,7 @@ fn course() -> (tempfile::TempDir, Kit) {
     (folder, kit)
 }
 
-fn rubric(kit: &Kit, path: Option<&Path>) -> Rubric {
+pub(crate) fn rubric(kit: &Kit, path: Option<&Path>) -> Rubric {
     kit.rubric(&KitArtifacts::stored_tests(kit), path, Rubric::default()).expect("it is valid")
 }
 

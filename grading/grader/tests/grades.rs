@@ -345,7 +345,7 @@ fn a_run_protects_final_grades_and_remembers_released_solutions() {
         else {
             panic!("expected the command `run`")
         };
-        class::last_released_part(&arguments, graded)
+        class::last_released_part(&arguments, &kit(), graded)
     };
     let mut alice = student("alice", [Status::Passed; 2], "");
     let conditions = &mut lab2a(&mut alice).conditions;
@@ -357,6 +357,12 @@ fn a_run_protects_final_grades_and_remembers_released_solutions() {
     assert!(error.contains("final grades for lab2a") && error.contains("Add --final"), "{error}");
     assert_eq!(last_released_part(&["--part", "lab2b"], &graded), Ok(Some("lab1".to_owned())));
     assert_eq!(last_released_part(&["--final"], &graded), Ok(Some("lab1".to_owned())));
+
+    // An optional part is graded only if it is named.
+    let parts = [("lab4a".to_owned(), graded[0].parts["lab2a"].clone())].into();
+    let graded = [Student { id: "alice".to_owned(), parts }];
+    assert!(last_released_part(&[], &graded).is_ok());
+    assert!(last_released_part(&["--part", "lab4"], &graded).is_err());
 }
 
 #[test]

@@ -182,6 +182,7 @@ fn rehearse_run(
                 part,
                 sandbox: arguments.sandbox,
                 is_final,
+                allow_missing: true,
                 jobs: arguments.jobs,
                 ..RunArguments::default()
             })?;

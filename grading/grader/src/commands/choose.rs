@@ -5,8 +5,8 @@
 //! command grades it instead of the newest version. Without one, it dismisses the flags.
 
 use crate::cli::ChooseArguments;
-use crate::commands::diff;
 use crate::commands::regrade::Regrade;
+use crate::commands::{course_files, diff};
 use crate::dates::{self, ParsedDate};
 use crate::grades::choices::{Choice, Choices, ChosenVersion};
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
@@ -23,6 +23,7 @@ use crate::runner::session::{Options, Work};
 use crate::runner::submission::SubmittedFiles;
 use anyhow::{Context, anyhow, bail};
 use labs::error::CliError;
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 /// Runs the command.
@@ -33,45 +34,65 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let row = lookup::row(&store, &arguments.student)?;
     let prefix = arguments.part.to_lowercase();
-    let student = assigned_results(&store, &row, &prefix)?;
-    let parts: Vec<String> =
-        student.parts.keys().filter(|part| part.starts_with(&prefix)).cloned().collect();
-    if parts.is_empty() {
-        return Err(CliError::usage(format!(
-            "{} has no results for `{prefix}`. Grade that part first with `cargo grade run`",
-            row.member.id
-        )));
-    }
+    let students = assigned_results(&store, &row, &prefix)?;
 
     let before = summary::load_previous(&store)?;
-    let gradebook = match &arguments.commit {
-        Some(commit) => choose_commit(&store, &student, parts, commit, arguments)?,
-        None => dismiss_flags(&store, &student.id, &parts)?,
+    let gradebook = match (&students[..], &arguments.commit) {
+        ([], _) => {
+            return Err(CliError::usage(format!(
+                "{} has no results for `{prefix}`. Grade that part first with `cargo grade run`",
+                row.member.id
+            )));
+        }
+        (_, None) => {
+            for student in &students {
+                dismiss_flags(&store, student)?;
+            }
+            summary::write(&store)?
+        }
+        ([student], Some(commit)) => choose_commit(&store, student, commit, arguments)?,
+        (_, Some(_)) => {
+            return Err(CliError::usage(format!(
+                "cannot choose one commit for `{prefix}`: {} has different submissions for its \
+                 parts. Name a single part",
+                row.member.id
+            )));
+        }
     };
     diff::report(&store, &gradebook, &before);
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the results of the submission that the last run assigned to a student for the first
-/// part with this prefix. They are empty if there is none.
-fn assigned_results(store: &Store, row: &Row, prefix: &str) -> Result<Student, CliError> {
-    if let Some(part) = row.student.parts.keys().find(|part| part.starts_with(prefix))
-        && let Some(id) = row.member.usual_submission(store, part)?
-    {
-        return Ok(store.student(&id)?.unwrap_or_default());
+/// Returns the results that the runs have assigned to a student in the parts with this prefix, by
+/// submission. There are several if the student has changed teams.
+fn assigned_results(store: &Store, row: &Row, prefix: &str) -> Result<Vec<Student>, CliError> {
+    let mut by_id: BTreeMap<String, BTreeMap<_, _>> = BTreeMap::new();
+    for part in row.student.parts.keys().filter(|part| part.starts_with(prefix)) {
+        if let Some(id) = row.member.usual_submission(store, part)?
+            && let Some(result) = store.student(&id)?.unwrap_or_default().parts.remove(part)
+        {
+            by_id.entry(id).or_default().insert(part.clone(), result);
+        }
     }
-    Ok(Student::default())
+    Ok(by_id.into_iter().map(|(id, parts)| Student { id, parts }).collect())
 }
 
-/// Records that a commit counts for these parts, and grades it.
+/// Records that a commit counts for the parts of these results, and grades it.
 fn choose_commit(
     store: &Store,
     student: &Student,
-    parts: Vec<String>,
     commit: &str,
     arguments: &ChooseArguments,
 ) -> Result<Gradebook, CliError> {
-    let version = read_version(store, &student.id, commit, arguments).map_err(CliError::usage)?;
+    // Check everything first, because a choice without results takes the student's points.
+    let kit = course_files::complete_kit(store)?;
+    let parts: Vec<String> = student.parts.keys().cloned().collect();
+    let options =
+        Options { parts: parts.clone(), sandbox: arguments.sandbox, ..Options::default() };
+    options.check(&kit)?;
+    let version =
+        read_version(store, &kit, &student.id, commit, arguments).map_err(CliError::usage)?;
+
     for part in &parts {
         allow_lower_points(store, &student.id, part)?;
         Choices::add(store, &student.id, part, Choice::Version(version.clone()))?;
@@ -80,23 +101,25 @@ fn choose_commit(
     // Grade the commit under the same conditions as the version that it replaces.
     let mut regrade = Regrade::load(store, std::slice::from_ref(student))?;
     let files = SubmittedFiles::from_choice(store, &student.id, &version)?;
-    regrade.work = vec![Work::Stored { files, parts: parts.clone() }];
-    regrade.grade(store, Options { parts, sandbox: arguments.sandbox, ..Options::default() })
+    regrade.work = vec![Work::Stored { files, parts }];
+    regrade.grade(store, options)
 }
 
-/// Dismisses a submission's flags for these parts, and withdraws any earlier choice of a commit.
-fn dismiss_flags(store: &Store, id: &String, parts: &[String]) -> Result<Gradebook, CliError> {
+/// Dismisses the flags of these results, and withdraws any earlier choice of a commit.
+fn dismiss_flags(store: &Store, student: &Student) -> Result<(), CliError> {
+    let Student { id, parts } = student;
     // Read the stored flags, because the gradebook omits those that were dismissed before.
     let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-    for part in parts {
+    for part in parts.keys() {
         let owners = members.iter().filter(|member| member.submission_for(part) == Some(id));
         let flags = owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
         if Choices::load(store)?.version(id, part).is_some() {
             allow_lower_points(store, id, part)?;
+            note!("the choice for {part} is withdrawn. Repeat `cargo grade run` to grade it again");
         }
         Choices::add(store, id, part, Choice::Dismissed(flags))?;
     }
-    summary::write(store)
+    Ok(())
 }
 
 /// Removes a submission's recorded work for a part from the ledger. Otherwise that work would still
@@ -115,12 +138,13 @@ fn allow_lower_points(store: &Store, id: &String, part: &str) -> Result<(), CliE
 /// Copies a commit's lab files from the class into the grades folder.
 fn read_version(
     store: &Store,
+    kit: &Kit,
     id: &str,
     name: &str,
     arguments: &ChooseArguments,
 ) -> anyhow::Result<ChosenVersion> {
-    let kit = Kit::discover()?;
-    let class = arguments.class.clone().unwrap_or(RunState::load(store)?.inputs.class);
+    let class =
+        arguments.class.clone().unwrap_or(RunState::load(store)?.inputs.locate(store).class);
     let no_repository = || {
         format!(
             "cannot find a repository of {id}. Specify the folder with the submissions with --class"
@@ -162,7 +186,7 @@ fn read_version(
         };
     }
 
-    let SubmittedFiles { files, mut notes, .. } = SubmittedFiles::new(id, extracted, &kit);
+    let SubmittedFiles { files, mut notes, .. } = SubmittedFiles::new(id, extracted, kit);
     let time = format_time(&zone, submitted.time);
     notes.push(format!(
         "For {}, staff chose commit {commit:.8}, which counts as handed in on {time}.",

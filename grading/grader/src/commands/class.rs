@@ -1,19 +1,19 @@
-//! `cargo grade run`, `rerun` and `publish`.
+//! `cargo grade run` and `rerun`.
 //!
 //! `run` grades a downloaded class. It first reads and checks all inputs (`Run::plan`), and only
-//! then builds and grades (`Run::execute`). `rerun` grades stored submissions again, and
-//! `publish` reveals the seeds and results that were hidden from students.
+//! then builds and grades (`Run::execute`). `rerun` grades stored submissions again.
 
-use crate::cli::{PublishArguments, RerunArguments, RunArguments};
+use crate::cli::{RerunArguments, RunArguments};
+use crate::commands::course_files;
 use crate::commands::diff;
 use crate::commands::dry_run;
 use crate::commands::regrade::{self, Regrade};
 use crate::delivery::machines;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::ledger::Ledger;
+use crate::grades::lock::Lock;
 use crate::grades::lookup;
 use crate::grades::record::Student;
-use crate::grades::record::is_selected;
 use crate::grades::released::Releases;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
@@ -22,7 +22,6 @@ use crate::naming;
 use crate::people::{self, ClassList, MatchedClass, Rubric, Times};
 use crate::report::staleness;
 use crate::report::summary;
-use crate::runner::hidden;
 use crate::runner::kit::Kit;
 use crate::runner::original_tests::OriginalTests;
 use crate::runner::prepared::KitArtifacts;
@@ -66,12 +65,20 @@ impl ListPaths {
 
 /// Runs `run`.
 pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
-    grade(Kit::discover()?, arguments)
+    let kit = Kit::discover()?;
+    let store = Store::planned(&arguments.out)?;
+    if !arguments.allow_missing {
+        course_files::ensure_present(&store, &kit)?;
+    } else if let Some(missing) = course_files::describe_missing(&store, &kit)? {
+        note!("{missing}");
+    }
+    grade(kit, arguments)
 }
 
 /// Grades a class with this kit.
 pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let run = Run::plan(kit, arguments)?;
+    run.note_missing_inputs();
     if arguments.dry_run {
         // By this point, every check that could abort a real run has passed.
         dry_run::print(
@@ -92,6 +99,8 @@ struct Run<'a> {
     arguments: &'a RunArguments,
     kit: Kit,
     store: Store,
+    /// `None` in a dry run.
+    _lock: Option<Lock>,
     state: RunState,
     options: Options,
     /// The parts to grade.
@@ -120,13 +129,13 @@ impl Run<'_> {
         let list_paths = ListPaths::find(arguments)?;
 
         // Open the grades folder, and read what earlier runs have stored.
-        let store = open_store(arguments)?;
+        let (store, lock) = open_store(arguments)?;
         let previous_grades = Gradebook::load(&store)?;
         let graded_students = store.students()?;
         let mut state = RunState::load(&store)?;
 
         // Continue with the solutions that have been released, even without --solved.
-        state.solved = last_released_part(arguments, &graded_students)?.max(state.solved);
+        state.solved = last_released_part(arguments, &kit, &graded_students)?.max(state.solved);
         if let Some(part) = &state.solved
             && state.solved != arguments.solved
         {
@@ -140,9 +149,10 @@ impl Run<'_> {
         };
         let (parts, _) = options.check(&kit)?;
 
-        // Read the rubric. If its file has been removed, the rules from the last run still apply.
+        // Read the rubric. Without it and a course file, the rules from the last run still apply.
         let rubric_path = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
-        let last_rubric: Rubric = store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
+        let mut last_rubric: Rubric = store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
+        course_files::track_removed_tests(&mut state, &mut last_rubric, &kit);
         let mut tests = KitArtifacts::stored_tests(&kit);
         OriginalTests::from_results(&graded_students).restore(&mut tests);
         let rubric = kit.rubric(&tests, rubric_path.as_deref(), last_rubric.clone())?;
@@ -163,6 +173,7 @@ impl Run<'_> {
             arguments,
             kit,
             store,
+            _lock: lock,
             state,
             options,
             parts,
@@ -190,17 +201,12 @@ impl Run<'_> {
         let mut rubric =
             self.kit.rubric(tests, self.rubric_path.as_deref(), self.last_rubric.clone())?;
         rubric.apart |= self.arguments.apart;
+        rubric.dropped.extend(self.state.removed_tests.clone());
         if let Some(roster) = &self.roster {
             rubric.semicolons = roster.semicolons;
         }
         prepared_kit.limits = CourseLimits::from_rubric(&rubric);
-
-        let seed_count = rubric.seeds.unwrap_or(SEEDS);
-        let seeds = if self.arguments.is_final {
-            SeedsByPart::secret(&self.kit, &self.store, seed_count)?
-        } else {
-            SeedsByPart::public(&self.kit, seed_count)
-        };
+        let seeds = self.select_seeds(&rubric)?;
 
         // Record what this machine is about to grade, so that the grades show it as pending.
         let class = self.contents.submissions.clone();
@@ -215,13 +221,49 @@ impl Run<'_> {
         let work: Vec<Work> = submissions.into_iter().map(Work::New).collect();
         prepared_kit.grade(&store, seeds, &work)?;
         kit.compare_with_releases(&store)?;
-        regrade::update_kept(&store, Options { parts: parts.clone(), ..options })?;
+        regrade::update_kept(&store, &kit, Options { parts: parts.clone(), ..options })?;
 
         RunState::finish(&store, &parts)?;
         let gradebook = summary::write(&store)?;
         let before = summary::take_baseline(&store)?;
         diff::report(&store, &gradebook, &before);
         Ok(())
+    }
+
+    /// Names the files that the last run had and this one lacks.
+    fn note_missing_inputs(&self) {
+        let Inputs { rubric, people, .. } = &self.state.inputs;
+        if let Some(path) = rubric
+            && self.rubric_path.is_none()
+            && self.kit.course.is_some()
+        {
+            note!("the last run used {}, but this one has no rubric", path.display());
+        }
+        if let Some(path) = people
+            && self.list_paths.people.is_none()
+        {
+            note!("the last run used {}, but this one has no class list", path.display());
+        }
+
+        let path = self.store.path.join(seeds::FILE);
+        let mut results = self.graded_students.iter().flat_map(|student| student.parts.values());
+        if results.any(|result| result.conditions.seeds.secret) && !path.exists() {
+            note!("{} is missing, so a final run draws new seeds", path.display());
+        }
+    }
+
+    fn select_seeds(&self, rubric: &Rubric) -> Result<SeedsByPart, CliError> {
+        let count = rubric.seeds.unwrap_or(SEEDS);
+        if !self.arguments.is_final {
+            return Ok(SeedsByPart::public(&self.kit, count));
+        }
+
+        // Seeds that machines share have their own count.
+        let machines = &self.arguments.machines;
+        if rubric.seeds.is_some() && machines.seeds.is_none() && machines.shard.is_none() {
+            seeds::set_count(&self.store, &self.parts, count)?;
+        }
+        SeedsByPart::secret(&self.kit, &self.store, count)
     }
 
     /// Saves the current grades, and marks them as incomplete until the run has finished.
@@ -246,15 +288,20 @@ impl Run<'_> {
         // A file that does not exist is recorded under its usual name, so that adding it later
         // makes the grades stale.
         let class = &self.arguments.class;
-        let lists = [
-            self.rubric_path.clone().unwrap_or_else(|| class.join(RUBRIC)),
-            self.list_paths.people.clone().unwrap_or_else(|| class.join(CLASS_LIST)),
+        let mut lists = vec![
             self.list_paths.times.clone().unwrap_or_else(|| class.join(TIMES)),
             self.kit.root.join(starter::course::PATH),
         ];
+        for (path, name) in [(&self.rubric_path, RUBRIC), (&self.list_paths.people, CLASS_LIST)] {
+            match path {
+                Some(path) => lists.push(path.clone()),
+                None => lists.extend([class.join(name), self.store.path.join(name)]),
+            }
+        }
         self.state.inputs = Inputs {
             rubric: self.rubric_path.as_deref().map(staleness::absolute),
             people: self.list_paths.people.as_deref().map(staleness::absolute),
+            grades: self.store.path.canonicalize().ok().as_deref().map(staleness::absolute),
             ..Inputs::record(class, self.hashes.clone(), &lists)
         };
         self.state.changes = Changes::default();
@@ -268,16 +315,19 @@ impl Run<'_> {
     }
 }
 
-/// Creates the grades folder and imports the shared seeds. A dry run only checks that it could.
-fn open_store(arguments: &RunArguments) -> Result<Store, CliError> {
+/// Creates and locks the grades folder, and imports the shared seeds. A dry run only checks that it
+/// could.
+fn open_store(arguments: &RunArguments) -> Result<(Store, Option<Lock>), CliError> {
     let store = Store::planned(&arguments.out)?;
     if arguments.dry_run {
         machines::check_seeds(&arguments.machines, &store, arguments.is_final)?;
-    } else {
-        Store::create(&arguments.out)?;
-        machines::import_seeds(&arguments.machines, &store, arguments.is_final)?;
+        return Ok((store, None));
     }
-    Ok(store)
+
+    Store::create(&arguments.out)?;
+    let lock = Lock::acquire(&store.path);
+    machines::import_seeds(&arguments.machines, &store, arguments.is_final)?;
+    Ok((store, Some(lock)))
 }
 
 /// Sets the submissions' flags, including one for each `released` part whose solution a submission
@@ -369,14 +419,13 @@ fn match_submissions(
 /// Returns an error if this run would replace final grades with grades based on public seeds.
 pub fn last_released_part(
     arguments: &RunArguments,
+    kit: &Kit,
     graded_students: &[Student],
 ) -> Result<Option<String>, CliError> {
+    let parts = kit.select_parts(&arguments.part)?;
     let mut solved = arguments.solved.clone();
     for (part, result) in graded_students.iter().flat_map(|student| &student.parts) {
-        if result.conditions.seeds.secret
-            && !arguments.is_final
-            && is_selected(part, &arguments.part)
-        {
+        if result.conditions.seeds.secret && !arguments.is_final && parts.contains(part) {
             return Err(CliError::usage(format!(
                 "{} contains final grades for {part}, which this run would replace. Add --final, \
                  grade other parts with --part, or choose a different folder with --out",
@@ -409,57 +458,19 @@ fn find_optional_file(
 /// Runs `rerun`: regrades the stored submissions of these students with the same seeds.
 pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let mut students = BTreeMap::new();
+    let mut rows = Vec::new();
     for name in &arguments.students {
         // Fail if the name is unknown or has no graded submission.
         lookup::student(&store, name)?;
-        for id in lookup::row(&store, name)?.member.submissions() {
-            if let Some(student) = store.student(id)? {
-                students.insert(id.clone(), student);
-            }
-        }
+        rows.extend(lookup::rows(&store, name)?);
     }
-    let students: Vec<Student> = students.into_values().collect();
+    let students = regrade::own_results(&store, &rows)?;
+    course_files::complete_kit(&store)?;
+
     let options =
         Options { parts: arguments.part.clone(), sandbox: arguments.sandbox, ..Options::default() };
     let before = summary::load_previous(&store)?;
     let gradebook = Regrade::load(&store, &students)?.grade(&store, options)?;
     diff::report(&store, &gradebook, &before);
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Runs `publish`: reveals a final run's failure reasons and seeds, hidden results and secret tests.
-pub fn publish(arguments: &PublishArguments) -> Result<ExitCode, CliError> {
-    let store = Store::open(&arguments.grades.grades)?;
-    let rubric: Rubric = store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
-
-    let parts = seeds::publish(&store, &arguments.part)?;
-    // Students may still be working on a part without a final run, so it must be named.
-    let prefixes = if arguments.part.is_empty() { &parts } else { &arguments.part };
-    let tests = hidden::publish(&store, &rubric, prefixes)?;
-    if parts.is_empty() && tests.is_empty() {
-        return Err(CliError::usage(
-            "nothing to publish: only `cargo grade run --final` uses secret seeds, and these parts \
-             have none. To publish the hidden tests of another run, name their part with --part",
-        ));
-    }
-    staleness::check(&store, None)?;
-    summary::warn(&summary::write(&store)?);
-
-    let reports = store.path.join("reports");
-    if !parts.is_empty() {
-        say!("The reports in {} now include the seeds of {}.", reports.display(), parts.join(", "));
-    }
-    if tests.is_empty() {
-        return Ok(ExitCode::SUCCESS);
-    }
-    say!("The reports in {} now show {}.", reports.display(), Vec::from_iter(tests).join(", "));
-    if let Some(path) = hidden::write_secret_tests(&store, &Kit::discover()?)? {
-        say!(
-            "Send {} to your students. With `cargo labs add-tests FILE`, they can replay failures \
-             of the secret tests.",
-            path.display()
-        );
-    }
     Ok(ExitCode::SUCCESS)
 }

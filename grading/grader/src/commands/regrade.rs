@@ -1,7 +1,7 @@
 //! Regrades stored submissions under the original conditions: each part with the files that were
 //! submitted for it, the same seeds, and the solutions that have been released.
 
-use crate::grades::gradebook::{Gradebook, RUBRIC_FILE};
+use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
 use crate::grades::record::is_selected;
 use crate::grades::record::{Seeds, Student};
 use crate::grades::row::Entry;
@@ -65,13 +65,13 @@ impl Regrade {
     /// Returns an error if none of the parts was graded before, or if the kit or the machine is at
     /// fault.
     pub fn grade(self, destination: &Store, options: Options) -> Result<Gradebook, CliError> {
-        self.run(destination, options.clone())?;
-        update_kept(destination, options)?;
+        let kit = Kit::discover()?;
+        self.run(destination, &kit, options.clone())?;
+        update_kept(destination, &kit, options)?;
         summary::write(destination)
     }
 
-    fn run(self, destination: &Store, mut options: Options) -> Result<(), CliError> {
-        let kit = Kit::discover()?;
+    fn run(mut self, destination: &Store, kit: &Kit, mut options: Options) -> Result<(), CliError> {
         let is_graded = |part: &str| self.seeds.iter().any(|(graded_part, _)| graded_part == part);
 
         let mut parts = kit.part_names();
@@ -82,20 +82,62 @@ impl Regrade {
                  --part PART`",
             ));
         }
-        options.parts = parts;
-        options.solved = self.solved.max(RunState::load(destination)?.solved);
-        let mut prepared_kit = PreparedKit::new(kit, options)?;
-        prepared_kit.restrict_tests(&self.previous_results);
-        prepared_kit.limits =
+
+        // Grade as in each part's last run, which may have lacked these submissions. The stored
+        // rubric has the `--apart` of the last run of any part.
+        let state = RunState::load(destination)?;
+        let mut limits =
             CourseLimits::from_rubric(&destination.read_json(RUBRIC_FILE)?.unwrap_or_default());
+        limits.apart &= parts.iter().any(|part| state.conditions(part).is_none());
+        for part in &parts {
+            let Some(conditions) = state.conditions(part) else { continue };
+            self.seeds.retain(|(other, _)| other != part);
+            self.seeds.push((part.clone(), conditions.seeds));
+            if conditions.apart && !limits.is_apart(kit, part, conditions.seeds) {
+                limits.apart = true;
+            }
+        }
+
+        options.parts = parts;
+        options.solved = self.solved.max(state.solved);
+        let mut prepared_kit = PreparedKit::new(kit.clone(), options)?;
+        prepared_kit.restrict_tests(&self.previous_results);
+        prepared_kit.limits = limits;
         prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)
     }
+}
+
+/// Returns the stored results that are these students' own, by submission. Where teams change, the
+/// other parts of such a submission are other students' work.
+pub(super) fn own_results(store: &Store, rows: &[Row]) -> Result<Vec<Student>, CliError> {
+    let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
+    let mut own_parts: BTreeMap<&String, BTreeSet<&String>> = BTreeMap::new();
+    for row in rows {
+        // If earlier work still counts, the last run may have assigned another submission.
+        let assigned = members.iter().filter(|member| member.id == row.member.id);
+        for member in assigned.chain([&row.member]) {
+            for part in row.student.parts.keys() {
+                if let Some(id) = member.submission_for(part) {
+                    own_parts.entry(id).or_default().insert(part);
+                }
+            }
+        }
+    }
+
+    let mut students = Vec::new();
+    for (id, parts) in own_parts {
+        if let Some(mut student) = store.student(id)? {
+            student.parts.retain(|part, _| parts.contains(part));
+            students.push(student);
+        }
+    }
+    Ok(students)
 }
 
 /// Regrades the recorded work that still counts instead of a student's newest (see
 /// [`keep`](crate::grades::keep)), with the same tests and seeds as the rest of the class. Its
 /// files come from the grades folder, because the latest download may no longer contain them.
-pub(super) fn update_kept(store: &Store, options: Options) -> Result<(), CliError> {
+pub(super) fn update_kept(store: &Store, kit: &Kit, options: Options) -> Result<(), CliError> {
     let mut regrade = Regrade::default();
     let mut planned = BTreeSet::new();
     for row in &Gradebook::load(store)?.rows {
@@ -125,7 +167,7 @@ pub(super) fn update_kept(store: &Store, options: Options) -> Result<(), CliErro
 
     regrade.previous_results = store.students()?;
     regrade.solved = store.released()?;
-    regrade.run(store, options)
+    regrade.run(store, kit, options)
 }
 
 /// Groups a student's parts by the files that they were graded from, and loads those files.

@@ -7,14 +7,15 @@
 //! upload or class list would lower its points.
 
 use crate::cli::SettleArguments;
+use crate::commands::course_files;
 use crate::commands::diff;
-use crate::commands::regrade::Regrade;
+use crate::commands::regrade::{self, Regrade};
 use crate::grades::decisions::{Decision, Decisions, Verdict};
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, Row};
 use crate::grades::ledger::Ledger;
 use crate::grades::lookup;
-use crate::grades::record::Student;
 use crate::grades::record::is_selected;
+use crate::grades::record::{PartResult, Student};
 use crate::grades::released::Releases;
 use crate::grades::run_state::is_pending;
 use crate::grades::store::Store;
@@ -39,9 +40,7 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
 
     let is_settled = match arguments.verdict {
         Verdict::Keep | Verdict::Lower => settle_kept(&store, &rows, arguments)?,
-        Verdict::Grade | Verdict::Zero => {
-            settle_held(&store, &rows, arguments)? || settle_matches(&store, &rows, arguments)?
-        }
+        Verdict::Grade | Verdict::Zero => settle_code(&store, &rows, arguments)?,
     };
     if !is_settled {
         return Err(CliError::usage(format!(
@@ -52,6 +51,30 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     }
     diff::report(&store, &summary::write(&store)?, &before);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Decides on held tests and matches. Returns whether there were any.
+fn settle_code(store: &Store, rows: &[Row], arguments: &SettleArguments) -> Result<bool, CliError> {
+    let stored = regrade::own_results(store, rows)?;
+    let held =
+        Vec::from_iter(stored.iter().flat_map(|student| held_versions(student, rows, arguments)));
+    let decisions = Decisions::load(store)?;
+    let mut undecided = held.clone();
+    undecided.retain_mut(|version| {
+        decisions.apply(version);
+        version.parts.values().any(PartResult::has_ungraded_tests)
+    });
+
+    let had_held = settle_held(store, &stored, &undecided, arguments)?;
+    if arguments.all {
+        return Ok(settle_matches(store, rows, arguments)? || had_held);
+    }
+
+    // For one student, a command answers one question, so that approving held code does not also
+    // accept a copy. An earlier decision changes only if no question is open.
+    Ok(had_held
+        || settle_matches(store, rows, arguments)?
+        || settle_held(store, &stored, &held, arguments)?)
 }
 
 fn has_flag(row: &Row, part: &str, concern: &Concern) -> bool {
@@ -91,13 +114,16 @@ fn settle_matches(
     let mut decided = Vec::new();
     for row in rows {
         for part in row.student.parts.keys().filter(|part| is_selected(part, &arguments.part)) {
+            // An earlier decision changes only if the student and the part are named.
+            let is_open = has_flag(row, part, &Concern::Match);
+            if !is_open && !arguments.is_specific() {
+                continue;
+            }
+
             let Some(id) = row.member.usual_submission(store, part)? else { continue };
             let versions = store.versions(&id)?;
             let mut results = versions.iter().filter_map(|version| version.parts.get(part));
-            let has_match = results.any(|result| releases.is_match(part, result));
-
-            // An earlier decision changes only if the student and the part are named.
-            if has_flag(row, part, &Concern::Match) || (has_match && arguments.is_specific()) {
+            if is_open || results.any(|result| releases.is_match(part, result)) {
                 releases.decide(&id, part, arguments.verdict);
                 decided.push((id, part));
             }
@@ -125,42 +151,60 @@ fn settle_matches(
     Ok(true)
 }
 
-/// Grades the held tests, or awards zero points for them. Returns whether there were any.
-fn settle_held(store: &Store, rows: &[Row], arguments: &SettleArguments) -> Result<bool, CliError> {
-    let submissions: BTreeSet<&String> =
-        rows.iter().flat_map(|row| row.member.submissions()).collect();
-    let mut students = Vec::new();
-    let mut parts = BTreeSet::new();
-    for id in submissions {
-        let Some(student) = store.student(id)? else { continue };
-        let ungraded_parts = record_decision(store, &reviewed(&student, rows), arguments)?;
-        if !ungraded_parts.is_empty() {
-            students.push(student);
-            parts.extend(ungraded_parts);
+/// Grades the tests of the `held` versions, or awards zero points for them. `stored` has the newest
+/// results of their submissions. Returns whether there were any.
+fn settle_held(
+    store: &Store,
+    stored: &[Student],
+    held: &[Student],
+    arguments: &SettleArguments,
+) -> Result<bool, CliError> {
+    if held.is_empty() {
+        return Ok(false);
+    }
+    let options = Options { sandbox: arguments.sandbox, ..Options::default() };
+    if arguments.verdict == Verdict::Grade {
+        options.check(&course_files::complete_kit(store)?)?;
+    }
+
+    let mut decided = BTreeSet::new();
+    for version in held {
+        for part in record_decision(store, version, arguments)? {
+            decided.insert((version.id.clone(), part));
         }
     }
 
-    if arguments.verdict == Verdict::Grade && !students.is_empty() {
-        let parts = parts.into_iter().collect();
-        let options = Options { parts, sandbox: arguments.sandbox, ..Options::default() };
-        Regrade::load(store, &students)?.grade(store, options)?;
+    if arguments.verdict == Verdict::Grade {
+        let mut students = stored.to_vec();
+        for Student { id, parts } in &mut students {
+            parts.retain(|part, _| decided.contains(&(id.clone(), part.clone())));
+        }
+        let parts = decided.into_iter().map(|(_, part)| part).collect();
+        Regrade::load(store, &students)?.grade(store, Options { parts, ..options })?;
     }
-    Ok(!students.is_empty())
+    Ok(true)
 }
 
-/// Returns the results that a decision is about: those that the grades show, which may be for an
-/// earlier version.
-fn reviewed(student: &Student, rows: &[Row]) -> Student {
-    let mut reviewed = student.clone();
-    for row in rows {
-        for (part, result) in &row.student.parts {
-            let is_same_submission = row.member.submission_for(part) == Some(&student.id);
-            if is_same_submission && result.has_ungraded_tests() && !is_pending(result) {
-                reviewed.parts.insert(part.clone(), result.clone());
-            }
+/// Returns the results of a submission that a decision is about, one part at a time. Those are the
+/// held versions that the grades show, which can differ within a team, or else the newest.
+fn held_versions(newest: &Student, rows: &[Row], arguments: &SettleArguments) -> Vec<Student> {
+    let mut versions = Vec::new();
+    for (part, result) in newest.parts.iter().filter(|(part, _)| is_selected(part, &arguments.part))
+    {
+        let owners = rows.iter().filter(|row| row.member.submission_for(part) == Some(&newest.id));
+        let mut held = Vec::from_iter(owners.filter_map(|row| row.student.parts.get(part)));
+        held.retain(|shown| shown.has_ungraded_tests() && !is_pending(shown));
+        held.dedup();
+        if held.is_empty() && result.has_ungraded_tests() {
+            held.push(result);
+        }
+
+        for result in held {
+            let parts = [(part.clone(), result.clone())].into();
+            versions.push(Student { id: newest.id.clone(), parts });
         }
     }
-    reviewed
+    versions
 }
 
 /// Stores the decision for each part that needs one, and returns those parts.

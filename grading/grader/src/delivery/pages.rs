@@ -167,7 +167,7 @@ fn write_upload_archive(
     for submission in submissions {
         let Some(page_path) = submission.feedback_path() else { continue };
         let readers = readers(&index, gradebook, submission);
-        let Some(page) = page_for(gradebook, feedback, &readers) else { continue };
+        let Some(page) = page_for(feedback, &readers) else { continue };
         recipients.extend(readers);
         archive.insert(page_path, page);
         instructions.insert(upload_instructions(submission.platform));
@@ -236,11 +236,7 @@ fn readers(index: &Index, gradebook: &Gradebook, submission: &Submission) -> BTr
 }
 
 /// Returns the page for these people. A group's page omits anything that concerns only one member.
-fn page_for(
-    gradebook: &Gradebook,
-    feedback: &Feedback,
-    readers: &BTreeSet<usize>,
-) -> Option<Vec<u8>> {
+fn page_for(feedback: &Feedback, readers: &BTreeSet<usize>) -> Option<Vec<u8>> {
     let first = *readers.first()?;
     let mut shared_row = feedback.rows.get(first)?.clone();
     if readers.len() == 1 {
@@ -252,7 +248,7 @@ fn page_for(
     }
     let group = &shared_row.member.group;
     shared_row.member.name = if group.is_empty() { "Your group".to_owned() } else { group.clone() };
-    let has_hidden_tests = !gradebook.rubric.hidden.is_empty();
+    let has_hidden_tests = !shared_row.rubric.hidden.is_empty();
     Some(page::student(&shared_row, has_hidden_tests).into_bytes())
 }
 

@@ -15,6 +15,7 @@ pub mod gradebook;
 pub mod keep;
 pub mod late_days;
 pub mod ledger;
+pub mod lock;
 pub mod lookup;
 pub mod member;
 pub mod questions;

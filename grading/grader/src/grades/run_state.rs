@@ -38,11 +38,14 @@ pub struct RunState {
     pub inputs: Inputs,
     /// What has been found to have changed since.
     pub changes: Changes,
+    /// The secret tests that earlier runs had and the last one lacked. They are dropped, because
+    /// results that were not regraded would still count them, and show their names.
+    pub removed_tests: BTreeSet<String>,
     parts: BTreeMap<String, PlannedPart>,
 }
 
 /// The files that a run read.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inputs {
     /// The folder or archive with the submissions; empty if no run has recorded it.
     pub class: PathBuf,
@@ -56,6 +59,9 @@ pub struct Inputs {
     /// The class list, if there was one.
     #[serde(default)]
     pub people: Option<PathBuf>,
+    /// Where the grades folder was; `None` in the grades of kit 0.5.0 and earlier.
+    #[serde(default)]
+    pub grades: Option<PathBuf>,
 }
 
 impl Inputs {
@@ -63,6 +69,44 @@ impl Inputs {
     pub(crate) fn recorded_class(&self) -> Option<&Path> {
         if self.class.as_os_str().is_empty() { None } else { Some(&self.class) }
     }
+
+    /// Returns the course file's key in `lists`.
+    pub(crate) fn course_path(&self) -> Option<&PathBuf> {
+        self.lists.keys().find(|path| path.ends_with(starter::course::PATH))
+    }
+
+    /// Returns the inputs with today's paths. They may have moved together with the grades folder,
+    /// for example through git into another checkout.
+    #[must_use]
+    pub fn locate(&self, store: &Store) -> Inputs {
+        let (Some(old), Ok(new)) = (self.original_folder(), store.path.canonicalize()) else {
+            return self.clone();
+        };
+        let locate = |path: &PathBuf| moved(path, &old, &new).unwrap_or_else(|| path.clone());
+        Inputs {
+            class: locate(&self.class),
+            lists: self.lists.iter().map(|(path, hash)| (locate(path), hash.clone())).collect(),
+            rubric: self.rubric.as_ref().map(locate),
+            people: self.people.as_ref().map(locate),
+            ..self.clone()
+        }
+    }
+
+    /// Returns where the grades folder was. If that is not recorded and the class is gone, this
+    /// tries the default place in the checkout.
+    fn original_folder(&self) -> Option<PathBuf> {
+        if self.grades.is_some() || self.class.exists() {
+            return self.grades.clone();
+        }
+        Some(self.course_path()?.parent()?.with_file_name("grades"))
+    }
+}
+
+/// Returns the file that is to the `new` folder what `path` was to the `old` one, if it exists.
+fn moved(path: &Path, old: &Path, new: &Path) -> Option<PathBuf> {
+    let mut ancestors = old.ancestors().zip(new.ancestors());
+    let moved = ancestors.find_map(|(old, new)| Some(new.join(path.strip_prefix(old).ok()?)));
+    moved.filter(|path| path.exists())
 }
 
 /// The inputs that differ from those of the last run.
@@ -106,12 +150,18 @@ impl RunState {
     /// # Errors
     /// Returns an error if it cannot be written.
     pub fn save(&self, store: &Store) -> Result<(), CliError> {
+        // Submissions are identified by their hash, so git must not convert their line endings.
+        let attributes = store.path.join(".gitattributes");
+        if !attributes.exists() {
+            store.write(&attributes, b"* -text\n")?;
+        }
         store.write_json(&store.path.join(FILE), self)
     }
 
     /// Forgets all runs, for a folder whose results are about to be replaced by others.
     pub(crate) fn reset(store: &Store, solved: Option<String>) -> Result<(), CliError> {
-        RunState { solved, ..RunState::default() }.save(store)
+        let removed_tests = RunState::load(store)?.removed_tests;
+        RunState { solved, removed_tests, ..RunState::default() }.save(store)
     }
 
     /// Records that a part is about to be graded for these submissions, which are among the
@@ -145,10 +195,15 @@ impl RunState {
     /// # Errors
     /// Returns an error if the grades folder cannot be read or written.
     pub fn finish(store: &Store, parts: &[String]) -> Result<(), CliError> {
-        let graded: BTreeSet<String> =
-            store.students()?.into_iter().map(|student| student.id).collect();
+        let students = store.students()?;
+        let graded: BTreeSet<&String> = students.iter().map(|student| &student.id).collect();
         let mut state = RunState::load(store)?;
-        state.unfinished.retain(|part| !parts.contains(part));
+
+        // A run that was stopped while it built the kit has left nothing to finish in a new part.
+        state.unfinished.retain(|part| {
+            let has_results = students.iter().any(|student| student.parts.contains_key(part));
+            !parts.contains(part) && (has_results || state.parts.contains_key(part))
+        });
         for (_, planned) in state.parts.iter_mut().filter(|(part, _)| parts.contains(part)) {
             planned.submissions.retain(|id, _| graded.contains(id));
         }
@@ -156,7 +211,7 @@ impl RunState {
     }
 
     /// Returns the conditions of a part's last run.
-    pub(super) fn conditions(&self, part: &str) -> Option<&GradingConditions> {
+    pub(crate) fn conditions(&self, part: &str) -> Option<&GradingConditions> {
         Some(&self.parts.get(part)?.conditions)
     }
 
@@ -170,9 +225,10 @@ impl RunState {
                 let student = students.entry(id.clone()).or_default();
                 student.id.clone_from(id);
                 let stored = student.parts.get(part);
+                // A regrade gives the class's seeds to a submission that the last run did not see.
                 if let Some(stored) = stored
                     && stored.files == *files
-                    && stored.conditions.seeds == expected.seeds
+                    && [expected.seeds, planned.conditions.seeds].contains(&stored.conditions.seeds)
                 {
                     continue;
                 }

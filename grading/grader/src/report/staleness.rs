@@ -1,9 +1,11 @@
 //! Finds out whether the kit, the lists or the submissions have changed since the last run.
 //! Commands that export or publish grades check this first.
 
+use crate::grades::lock::Lock;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
 use crate::intake;
+use crate::naming;
 use crate::report::summary;
 use crate::runner::kit::Kit;
 use labs::error::CliError;
@@ -21,7 +23,7 @@ impl Inputs {
         submissions: BTreeMap<String, String>,
         lists: &[PathBuf],
     ) -> Inputs {
-        let lists = lists.iter().map(|path| (absolute(path), hash_file(path))).collect();
+        let lists = lists.iter().map(|path| (absolute(path), read(path).map(hash_text))).collect();
         Inputs { class: absolute(class), submissions, lists, ..Inputs::default() }
     }
 }
@@ -31,17 +33,36 @@ pub(crate) fn absolute(path: &Path) -> PathBuf {
     PathBuf::from(&*std::path::absolute(path).unwrap_or_default().to_string_lossy())
 }
 
-fn hash_file(path: &Path) -> Option<String> {
-    Some(kit_record::hash(&std::fs::read(path).ok()?))
+/// Reads a file that, like in a run, may have its name in another case.
+fn read(path: &Path) -> Option<Vec<u8>> {
+    if let Ok(bytes) = std::fs::read(path) {
+        return Some(bytes);
+    }
+    let found = naming::find_file(path.parent()?, path.file_name()?.to_str()?).ok()?;
+    std::fs::read(found?).ok()
+}
+
+/// Returns a hash that ignores the kind of line endings, which git converts.
+fn hash_text(mut bytes: Vec<u8>) -> String {
+    bytes.retain(|byte| *byte != b'\r');
+    kit_record::hash(&bytes)
 }
 
 /// Records which inputs have changed since the last run, so that the grades and pages warn about
 /// it. Inputs that are not on this machine count as unchanged. If `only` names a submission, no
 /// other submission is read.
 pub(crate) fn check(store: &Store, only: Option<&str>) -> Result<(), CliError> {
+    let checked = RunState::load(store)?;
+    let changes = find_changes(store, &checked, only)?;
+    if changes == checked.changes {
+        return Ok(());
+    }
+
+    // An export does not wait for a run, and must not overwrite what that run records.
+    let lock = Lock::try_acquire(&store.path);
     let mut state = RunState::load(store)?;
-    let changes = find_changes(store, &state, only)?;
-    if changes == state.changes {
+    if lock.is_none() || state.inputs != checked.inputs {
+        note!("the grades may be stale: another command is using {}", store.path.display());
         return Ok(());
     }
 
@@ -67,24 +88,32 @@ fn find_changes(store: &Store, state: &RunState, only: Option<&str>) -> Result<C
         Changes { shared: Vec::new(), submissions: state.changes.submissions.clone() };
 
     // Compare the course file, the rubric and the lists.
-    for (path, recorded_hash) in &state.inputs.lists {
-        let current_hash = hash_file(path);
-        if current_hash.is_some() && current_hash != *recorded_hash {
+    let inputs = state.inputs.locate(store);
+    for (path, recorded_hash) in &inputs.lists {
+        let Some(bytes) = read(path) else { continue };
+        // Kit 0.5.0 recorded the hash of the exact bytes.
+        if ![Some(kit_record::hash(&bytes)), Some(hash_text(bytes))].contains(recorded_hash) {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             changes.shared.push(name.into_owned());
         }
     }
 
-    // The kit has changed if there are results, but none from this version.
+    // The kit has changed if there are results, but no run with this version. Regrading one student
+    // does not make the others current.
     let Ok(kit) = Kit::discover() else { return Ok(changes) };
     let students = store.students()?;
-    let mut results = students.iter().flat_map(|student| student.parts.values());
-    if !students.is_empty() && results.all(|result| result.conditions.kit != kit.version) {
+    let results = students.iter().flat_map(|student| &student.parts);
+    let mut runs =
+        results.map(|(part, result)| state.conditions(part).unwrap_or(&result.conditions));
+    if !students.is_empty() && runs.all(|conditions| conditions.kit != kit.version) {
         changes.shared.push(KIT_INPUT.to_owned());
     }
 
     // Compare each submission's lab files.
-    let Ok(class) = intake::find(&state.inputs.class) else { return Ok(changes) };
+    let Ok(class) = intake::find(&inputs.class) else { return Ok(changes) };
+    changes
+        .submissions
+        .retain(|id| class.submissions.iter().any(|submission| submission.id == *id));
     for submission in &class.submissions {
         if only.is_some_and(|id| id != submission.id) {
             continue;

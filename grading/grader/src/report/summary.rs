@@ -104,7 +104,7 @@ fn write_pages(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
 
     for (row, name) in for_students(store, gradebook)?.iter().zip(names) {
         let path = store.path.join(PAGES_DIR).join(name);
-        store.write(&path, page::student(row, !gradebook.rubric.hidden.is_empty()).as_bytes())?;
+        store.write(&path, page::student(row, !row.rubric.hidden.is_empty()).as_bytes())?;
     }
     Ok(())
 }

@@ -107,9 +107,14 @@ pub fn import(store: &Store, shared_path: &Path) -> Result<ImportOutcome, CliErr
     let read_error = |reason: String| {
         CliError::usage(format!("cannot read {}: {reason}", shared_path.display()))
     };
-    let bytes = std::fs::read(shared_path).map_err(|error| read_error(error.to_string()))?;
+    let text =
+        tracecheck::text::read(shared_path).map_err(|error| read_error(error.to_string()))?;
     let mut seeds: Secrets =
-        serde_json::from_slice(&bytes).map_err(|error| read_error(error.to_string()))?;
+        serde_json::from_str(&text).map_err(|error| read_error(error.to_string()))?;
+    if let Some((part, _)) = seeds.iter().find(|(_, secret)| secret.count == 0) {
+        return Err(read_error(format!("the `count` of {part} must be at least 1")));
+    }
+
     for (part, local) in read(store)? {
         if let Some(shared) = seeds.get(&part)
             && (shared.first != local.first || shared.count != local.count)
@@ -150,28 +155,51 @@ pub fn published(store: &Store) -> Result<Vec<String>, CliError> {
         .collect())
 }
 
+/// Returns the parts selected by `prefixes` whose secret seeds a run has used.
+pub(crate) fn used(store: &Store, prefixes: &[String]) -> Result<Vec<String>, CliError> {
+    let students = store.students()?;
+    let mut secrets = read(store)?;
+    secrets.retain(|part, secret| {
+        let results = students.iter().filter_map(|student| student.parts.get(part));
+        let mut seeds = results.map(|result| result.conditions.seeds);
+        is_selected(part, prefixes)
+            && seeds.any(|seeds| seeds.secret && seeds.first == secret.first)
+    });
+    Ok(secrets.into_keys().collect())
+}
+
+/// Sets the number of secret seeds for these parts. The first final run draws seeds for the whole
+/// term, and the course may have changed the number since. Seeds that are in use stay as they are.
+///
+/// # Errors
+/// Returns an error if the seeds file cannot be read or written.
+pub fn set_count(store: &Store, parts: &[String], count: u64) -> Result<(), CliError> {
+    let used = used(store, parts)?;
+    let mut secrets = read(store)?;
+    for (part, secret) in secrets.iter_mut().filter(|(part, _)| parts.contains(part)) {
+        if !used.contains(part) {
+            secret.count = count;
+        } else if secret.count != count {
+            note!(
+                "`seeds = {count}` does not apply to {part}, whose first final run used {}",
+                secret.count
+            );
+        }
+    }
+    store.write_json(&store.path.join(FILE), &secrets)
+}
+
 /// Marks the seeds of the parts selected by `prefixes` as published, and returns those parts.
 /// Unused seeds stay secret for a later final run.
 ///
 /// # Errors
 /// Returns an error if the seeds file cannot be read or written.
 pub fn publish(store: &Store, prefixes: &[String]) -> Result<Vec<String>, CliError> {
+    let parts = used(store, prefixes)?;
     let mut secrets = read(store)?;
-    let students = store.students()?;
-    let was_run = |part: &str, first: u64| {
-        let mut results = students.iter().filter_map(|student| student.parts.get(part));
-        results
-            .any(|result| result.conditions.seeds.secret && result.conditions.seeds.first == first)
-    };
-
-    let mut parts = Vec::new();
     for (part, secret) in &mut secrets {
-        if is_selected(part, prefixes) && was_run(part, secret.first) {
-            secret.published = true;
-            parts.push(part.clone());
-        }
+        secret.published |= parts.contains(part);
     }
-
     if !parts.is_empty() {
         store.write_json(&store.path.join(FILE), &secrets)?;
     }

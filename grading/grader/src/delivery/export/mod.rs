@@ -15,7 +15,8 @@ use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::store::Store;
 use crate::report::staleness;
 use crate::report::summary;
-use crate::runner::seeds;
+use crate::report::visible;
+use crate::runner::{hidden, seeds};
 use gradebook::{FilledGradebook, Platform};
 use labs::error::CliError;
 use labs::suggest;
@@ -65,8 +66,9 @@ fn export_submission(
         note!("{warning}");
     }
 
-    let row = platforms::for_student(row, &seeds::published(&store)?);
-    let text = platforms::render(format, &row, &gradebook.rubric.hidden)?;
+    let row = visible::disguise(row, &hidden::returned(&store)?);
+    let row = platforms::for_student(&row, &seeds::published(&store)?);
+    let text = platforms::render(format, &row, &row.rubric.hidden)?;
     // Remind CodeGrade's users to redirect standard output (descriptor 1).
     if format == Format::Codegrade && fd_target(1) != fd_target(3) {
         note!(
