@@ -1,8 +1,9 @@
 //! Every guess about names, columns or teams is shown to staff, and no row hides another.
 
-use crate::intake::{assert_note, seeded_rng};
-use crate::support::{run_grade, temp_dir, write_file};
-use grader::intake::{Identity, Platform, Submission};
+use crate::intake::{assert_note, seeded_rng, student_file_list};
+use crate::support::{temp_dir, write_file};
+use grader::commands::dry_run;
+use grader::intake::{ClassContents, Identity, Platform, Submission};
 use grader::people::{ClassList, MatchedClass, Rubric, Times, link};
 use jiff::tz::TimeZone;
 
@@ -221,29 +222,27 @@ fn an_added_row_changes_no_other_time() {
 
 #[test]
 fn notes_stay_short_for_600_students_and_the_dry_run_has_the_rest() {
-    let folder = temp_dir();
     let mut list = "id,group,status,excused\n".to_owned();
     let mut times = "id,time\n".to_owned();
+    let mut submissions = Vec::new();
     for id in 0..600 {
         let standing = [",", ",", ",", "left,", ",Lab 2"][id / 120];
         list += &format!("s{id},Team {},{standing}\n", 1 + id / 3);
         times += &format!("x{id},2026-10-01 12:00\n");
-        if id < 30 || (id < 90 && id % 3 > 0) {
-            write_file(folder.path().join(format!("class/s{id}/election.rs")), "// Empty.\n");
+        if id < 90 || (id < 300 && id % 3 > 0) {
+            submissions.extend(folders(&format!("s{id}")));
         }
     }
-    write_file(folder.path().join("class/class.csv"), list);
-    write_file(folder.path().join("class/times.csv"), times);
+    let matches = run(&list, None, &submissions);
+    let times = Times::parse(&times, &TimeZone::UTC).expect("it is valid");
+    let time_notes = times.apply(&mut submissions, &matches);
+    let contents = ClassContents { submissions, notes: Vec::new() };
+    let table = dry_run::table(&contents, &matches, &student_file_list(), &Rubric::default(), &[]);
 
-    let [class, out] =
-        ["class", "grades"].map(|name| folder.path().join(name).display().to_string());
-    let arguments = ["run", &class, "--part", "lab2a", "--out", &out, "--dry-run"];
-    let (code, output) = run_grade(testkit::workspace_root(), &arguments);
-    assert_eq!(code, Some(0), "{output}");
-    let notes = Vec::from_iter(output.lines().filter(|line| line.starts_with("note:")));
+    let notes = [matches.notes, time_notes.shown].concat();
     assert!(notes.len() < 20 && notes.iter().all(|note| note.len() < 500), "{notes:#?}");
-    for fact in ["  x599", "whether `Team 9` is", "`Team 30` (for s87)", "`Team 200`. Excused from"]
-    {
-        assert!(output.contains(fact), "{fact}: {output}");
+    let details = [matches.details, time_notes.details, vec![table]].concat();
+    for fact in ["  x599", "whether `Team 9` is", "`Team 99` (for s294)", "`Team 200`. Excused"] {
+        assert_note(&details, fact);
     }
 }
