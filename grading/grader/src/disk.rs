@@ -10,3 +10,20 @@ pub(crate) fn ensure_empty(folder: &Path, advice: &str) -> Result<(), CliError> 
     }
     Ok(())
 }
+
+/// Fails if writing `output` would replace `input`, or a folder that contains it. `description`
+/// names the input.
+pub(crate) fn ensure_not_input(
+    output: &Path,
+    input: &Path,
+    description: &str,
+) -> Result<(), CliError> {
+    if let (Ok(output), Ok(input)) = (output.canonicalize(), input.canonicalize())
+        && input.starts_with(output)
+    {
+        return Err(CliError::usage(format!(
+            "refusing to overwrite {description}. Choose a different path with --out"
+        )));
+    }
+    Ok(())
+}

@@ -8,15 +8,12 @@
 use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
 use crate::commands::{class, diff};
-use crate::grades::gradebook::{Gradebook, PEOPLE_FILE, RUBRIC_FILE, Row};
-use crate::grades::ledger::Ledger;
+use crate::disk::{ensure_empty, ensure_not_input};
+use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::record::is_selected;
-use crate::grades::released::Releases;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::grades::{choices, decisions};
-use crate::naming;
-use crate::people::{self, Rubric};
+use crate::people::Rubric;
 use crate::report::staleness;
 use crate::report::summary;
 use crate::runner::session::Options;
@@ -27,18 +24,22 @@ use labrpc::atomic::{self, Replacement};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::targets::Workspace;
+use starter::course::{self, secret};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+
+/// Marks a folder that the next rehearsal may replace. It contains the folder's name, so a rehearsal
+/// that staff have renamed to `grades` is safe.
+const MARKER_FILE: &str = "rehearsal.txt";
 
 /// Runs `archive`.
 pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     staleness::check(&store, None)?;
     summary::warn(&Gradebook::load(&store)?);
-    let kit = labs::kit_files::read(&Workspace::current()?.root)?;
-    let paths = files::paths_below(&store.path)?;
-    let grades = files::read(&store.path, paths)?;
+    let kit = read_kit(&Workspace::current()?.root)?;
+    let grades = read_grades(&store)?;
     let path = &arguments.file;
     write(path, &[("grades", &grades), ("kit", &kit)])
         .with_context(|| format!("cannot write {}", path.display()))?;
@@ -50,6 +51,29 @@ pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Reads the kit. The course file and the secret tests decide grades even if git ignores them.
+fn read_kit(root: &Path) -> anyhow::Result<Files> {
+    let mut paths = vec![course::PATH.to_owned()];
+    for name in file_names(&root.join(secret::DIR)) {
+        paths.push(format!("{}/{name}", secret::DIR));
+    }
+    let mut kit = labs::kit_files::read(root)?;
+    kit.extend(files::read(root, paths)?);
+    Ok(kit)
+}
+
+/// Reads a grades folder, including the files that staff have linked into it, such as adjustments.
+fn read_grades(store: &Store) -> anyhow::Result<Files> {
+    files::read(&store.path, [files::paths_below(&store.path)?, file_names(&store.path)].concat())
+}
+
+/// Returns the names of a folder's files and links to files, if it exists.
+fn file_names(folder: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let files = entries.filter(|entry| entry.path().is_file());
+    files.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+}
+
 /// Writes an archive. The output is deterministic.
 fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
     let replacement = Replacement::create(path, atomic::Options::default())?;
@@ -58,7 +82,7 @@ fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
         for (path, bytes) in *files {
             let mut header = tar::Header::new_gnu();
             header.set_size(bytes.len() as u64);
-            header.set_mode(0o644);
+            header.set_mode(if bytes.starts_with(b"#!/") { 0o755 } else { 0o644 });
             archive.append_data(&mut header, format!("{folder}/{path}"), &bytes[..])?;
         }
     }
@@ -72,16 +96,15 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     let archive = &arguments.file;
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let old = Store::open_archived(archive, folder.path())?;
-    if let Ok(old_path) = old.path.canonicalize()
-        && let Ok(new_path) = arguments.out.canonicalize()
-        && old_path == new_path
-    {
-        return Err(CliError::usage(
-            "a rehearsal must not overwrite the existing grades. Choose a different folder with \
-             --out",
-        ));
+    let students = old.students()?;
+    let mut parts = students.iter().flat_map(|student| student.parts.keys());
+    if !parts.any(|part| is_selected(part, &arguments.part)) {
+        return Err(CliError::usage(format!(
+            "nothing to rehearse: {} has no results for these parts",
+            archive.display()
+        )));
     }
-    let new = Store::create(&arguments.out)?;
+    let new = copy_grades(&old, arguments)?;
 
     // Compare with the grades as they were written, because today's rules may score the same
     // results differently.
@@ -105,27 +128,44 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     Ok(if has_dropped { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
+/// Replaces the rehearsal's folder with a copy of the grades, so that only the kit differs.
+fn copy_grades(old: &Store, arguments: &RehearseArguments) -> Result<Store, CliError> {
+    let out = &arguments.out;
+    ensure_not_input(out, &arguments.file, "the existing grades")?;
+    if let Some(class) = &arguments.class {
+        ensure_not_input(out, class, "the submissions")?;
+    }
+
+    // Earlier kits left no marker in the default folder.
+    let name = out.file_name().unwrap_or_default().as_encoded_bytes();
+    let is_rehearsal = std::fs::read(out.join(MARKER_FILE)).is_ok_and(|marked| marked == name)
+        || (name == b"rehearsal" && Store::open(out).is_ok());
+    if !is_rehearsal {
+        ensure_empty(out, "A rehearsal replaces its folder, so choose a different one with --out")?;
+    }
+
+    // Leave out the written grades, or the run would list the changes too.
+    let mut copy = read_grades(old)?;
+    copy.remove("grades.json");
+    copy.insert(MARKER_FILE.to_owned(), name.to_vec());
+    files::mirror(&copy, out)?;
+    Store::create(out)
+}
+
 /// Grades the stored files again, with the times that were stored for them.
 fn rehearse_stored(
     old: &Store,
     new: &Store,
     arguments: &RehearseArguments,
 ) -> Result<Gradebook, CliError> {
-    // Copy the rules and staff's decisions, so that only the kit differs from the original run.
     RunState::reset(new, None)?;
-    for name in [PEOPLE_FILE, RUBRIC_FILE, people::ADJUSTMENTS, decisions::FILE, choices::FILE] {
-        let file = naming::find_file(&old.path, name).map_err(CliError::usage)?;
-        if let Some(Ok(bytes)) = file.map(std::fs::read) {
-            new.write(&new.path.join(name), &bytes)?;
-        }
-    }
-    Ledger::default().save(new)?;
-    Ledger::copy(old, new)?;
-    Releases::load(old)?.save(new)?;
 
+    // Remove the results that are rehearsed, so that none passes for unchanged without a run. The
+    // other parts stay, because they share caps and late days with these.
     let students = old.students()?;
-    for student in &students {
-        new.save_attempts(&student.id, &old.attempts(&student.id)?)?;
+    for mut student in students.clone() {
+        student.parts.retain(|part, _| !is_selected(part, &arguments.part));
+        new.save(&student)?;
     }
     let options = Options {
         parts: arguments.part.clone(),
@@ -159,34 +199,61 @@ fn rehearse_run(
     submissions: &Path,
     arguments: &RehearseArguments,
 ) -> Result<Gradebook, CliError> {
-    // Copy the folder without the written grades, or the run would list the changes too.
-    let copy = files::read(&old.path, files::paths_below(&old.path)?)?;
-    files::mirror(&copy, &new.path)?;
-    let _ = std::fs::remove_file(new.path.join("grades.json"));
+    // Use the rubric and the lists that the last run was given, unless they were part of the class.
+    let inputs = RunState::load(old)?.inputs.locate(old);
+    let separate = |path: &Option<PathBuf>| {
+        let path = path.clone().filter(|path| !path.starts_with(&inputs.class))?;
+        if path.is_file() {
+            return Some(path);
+        }
+        note!("the last run used {}, which no longer exists", path.display());
+        None
+    };
+    let rubric = separate(&inputs.rubric);
+    let people = separate(&inputs.people);
 
-    // Repeat each part with the kind of seeds that it had: one public run, and one final run.
-    let mut is_secret: BTreeMap<String, bool> = BTreeMap::new();
-    for (part, result) in old.students()?.into_iter().flat_map(|student| student.parts) {
-        if is_selected(&part, &arguments.part) {
-            is_secret.insert(part, result.conditions.seeds.secret);
-        }
-    }
-    for is_final in [false, true] {
-        let part: Vec<String> =
-            is_secret.keys().filter(|part| is_secret[*part] == is_final).cloned().collect();
-        if !part.is_empty() {
-            // A failed run returns an error instead of an exit code.
-            let _ = class::main(&RunArguments {
-                class: submissions.to_owned(),
-                out: new.path.clone(),
-                part,
-                sandbox: arguments.sandbox,
-                is_final,
-                allow_missing: true,
-                jobs: arguments.jobs,
-                ..RunArguments::default()
-            })?;
-        }
+    let gradebook = Gradebook::load(old)?;
+    for (kind, part) in runs(&gradebook, &arguments.part) {
+        // A failed run returns an error instead of an exit code.
+        let _ = class::main(&RunArguments {
+            class: submissions.to_owned(),
+            out: new.path.clone(),
+            part,
+            rubric: rubric.clone(),
+            people: people.clone(),
+            apart: gradebook.rubric.apart,
+            sandbox: arguments.sandbox,
+            is_final: kind.is_final,
+            allow_missing: true,
+            jobs: arguments.jobs,
+            ..RunArguments::default()
+        })?;
     }
     Gradebook::load(new)
+}
+
+/// What the parts of one run have in common.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RunKind<'a> {
+    is_final: bool,
+    /// Each student's team, if the class list names one for these parts.
+    teams: Vec<Option<&'a String>>,
+}
+
+/// Groups the selected parts into as few runs as possible.
+fn runs<'a>(gradebook: &'a Gradebook, prefixes: &[String]) -> BTreeMap<RunKind<'a>, Vec<String>> {
+    // A final run may have covered only some of the students.
+    let mut is_final: BTreeMap<&String, bool> = BTreeMap::new();
+    for (part, result) in gradebook.rows.iter().flat_map(|row| &row.student.parts) {
+        if is_selected(part, prefixes) {
+            *is_final.entry(part).or_default() |= result.conditions.seeds.secret;
+        }
+    }
+
+    let mut runs: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for (part, is_final) in is_final {
+        let teams = gradebook.rows.iter().map(|row| row.member.standing.team(part)).collect();
+        runs.entry(RunKind { is_final, teams }).or_default().push(part.clone());
+    }
+    runs
 }

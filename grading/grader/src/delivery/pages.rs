@@ -7,15 +7,16 @@
 
 use crate::delivery::bundle;
 use crate::delivery::cli::PagesArguments;
-use crate::disk::ensure_empty;
+use crate::disk::{ensure_empty, ensure_not_input};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::store::Store;
-use crate::intake::{self, Platform, Submission};
+use crate::intake::{self, Identity, Platform, Submission};
 use crate::page;
-use crate::people::{Adjustment, Index, Person};
+use crate::people::{self, Adjustment, ClassList, Index, Person};
 use crate::report::spreadsheet::escape_formula;
 use crate::report::{summary, visible};
 use crate::runner::seeds;
+use crate::say::some_of;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::collections::BTreeSet;
@@ -24,6 +25,9 @@ use std::process::ExitCode;
 
 /// The index file that lists the pages in a folder.
 const INDEX_FILE: &str = "pages.csv";
+/// What a group's page says, so that its points are not taken for every member's grade.
+const GROUP_CAVEAT: &str = "This page is for your whole group. It leaves out any results, late \
+                            penalties and adjustments that differ between its members.";
 
 /// Runs the command.
 ///
@@ -43,6 +47,7 @@ pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
         Some(class) => {
             let contents = intake::find(class).map_err(CliError::usage)?;
             let path = arguments.out.as_deref().unwrap_or(Path::new("pages.zip"));
+            ensure_not_input(path, class, "the submissions")?;
             let feedback = Feedback { rows: visible::for_students(&store, &gradebook)?, pages };
             write_upload_archive(&gradebook, &feedback, &contents.submissions, path)
         }
@@ -88,7 +93,10 @@ fn warn(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
         .map(|row| row.member.display_name())
         .collect();
     if !ungraded.is_empty() {
-        note!("some tests are still ungraded for {}; their pages say so", ungraded.join(", "));
+        note!(
+            "some tests are still ungraded for {}; their pages say so",
+            some_of(&ungraded, "students")
+        );
     }
     Ok(())
 }
@@ -119,7 +127,10 @@ fn write_folder(
         .map(|row| row.member.display_name())
         .collect();
     if !without_email.is_empty() {
-        note!("no email address for {}. Add addresses to the class list", without_email.join(", "));
+        note!(
+            "no email address for {}. Add addresses to the class list",
+            some_of(&without_email, "students")
+        );
     }
     say!(
         "{0} contains {count} pages. {0}/{INDEX_FILE} lists the student and email address for each \
@@ -158,15 +169,22 @@ fn write_upload_archive(
     submissions: &[Submission],
     path: &Path,
 ) -> Result<ExitCode, CliError> {
-    let people: Vec<Person> = gradebook.rows.iter().map(|row| row.member.person()).collect();
-    let index = Index::new(&people);
+    let roster = roster(gradebook);
+    let index = Index::new(&roster.people);
+    let unmatched = people::link(Some(&roster), submissions).unmatched;
 
     let mut archive = Files::new();
     let mut instructions = BTreeSet::new();
     let mut recipients = BTreeSet::new();
     for submission in submissions {
         let Some(page_path) = submission.feedback_path() else { continue };
-        let readers = readers(&index, gradebook, submission);
+
+        // A submission that the run would not assign can be that of a student's namesake, who must
+        // not get the student's page.
+        let mut readers = submitters(&index, submission);
+        if readers.is_empty() || unmatched.contains(&submission.id) {
+            readers = credited(gradebook, submission);
+        }
         let Some(page) = page_for(feedback, &readers) else { continue };
         recipients.extend(readers);
         archive.insert(page_path, page);
@@ -210,28 +228,44 @@ fn warn_about_missing_pages(gradebook: &Gradebook, recipients: &BTreeSet<usize>)
         note!(
             "no submission in this class belongs to {}, so the archive has no page for them. To \
              write all pages to a folder, run `cargo grade pages` without a class",
-            without_page.join(", ")
+            some_of(&without_page, "students")
         );
     }
 }
 
+/// Returns a person for each row. A row that is only named after its submission is nobody, because
+/// it would compete with the student who handed that in.
+fn roster(gradebook: &Gradebook) -> ClassList {
+    let mut roster = ClassList::default();
+    for Row { member, .. } in &gradebook.rows {
+        let person = member.person();
+        let id = member.submission.clone().unwrap_or_default();
+        let is_stand_in = person == Person { id, ..Person::default() };
+        roster.people.push(if is_stand_in { Person::default() } else { person });
+    }
+    roster
+}
+
 /// Returns who can read a page attached to this submission: one student, or the whole group in the
 /// case of a group submission.
-fn readers(index: &Index, gradebook: &Gradebook, submission: &Submission) -> BTreeSet<usize> {
-    let readers: BTreeSet<usize> = submission
-        .submitters
-        .iter()
-        .filter_map(|identity| index.find(submission.platform, identity).ok())
-        .flatten()
-        .collect();
-    if !readers.is_empty() {
-        return readers;
+fn submitters(index: &Index, submission: &Submission) -> BTreeSet<usize> {
+    let find = |identity: &Identity| index.find(submission.platform, identity).unwrap_or_default();
+    let mut readers = BTreeSet::new();
+    for identity in &submission.submitters {
+        // Canvas gives a group's file the name of the group, and the number of one member.
+        let people = find(identity);
+        let identifiers = identity.identifiers.iter().take(1).cloned().collect();
+        let named = find(&Identity { identifiers });
+        readers.extend(if named.is_disjoint(&people) { people } else { named });
     }
+    readers
+}
 
-    // If the submitters are unknown, use the students for whom the submission counts.
+/// Returns the students for whom a submission counts.
+fn credited(gradebook: &Gradebook, submission: &Submission) -> BTreeSet<usize> {
     let rows = &gradebook.rows;
     (0..rows.len())
-        .filter(|row| rows[*row].member.submission.as_ref() == Some(&submission.id))
+        .filter(|row| rows[*row].member.submissions().any(|id| *id == submission.id))
         .collect()
 }
 
@@ -246,6 +280,7 @@ fn page_for(feedback: &Feedback, readers: &BTreeSet<usize>) -> Option<Vec<u8>> {
     for other in readers.iter().skip(1).filter_map(|index| feedback.rows.get(*index)) {
         keep_common(&mut shared_row, other);
     }
+    shared_row.caveats.push(GROUP_CAVEAT.to_owned());
     let group = &shared_row.member.group;
     shared_row.member.name = if group.is_empty() { "Your group".to_owned() } else { group.clone() };
     let has_hidden_tests = !shared_row.rubric.hidden.is_empty();
@@ -261,12 +296,17 @@ fn keep_common(row: &mut Row, other: &Row) {
     row.member.timing.retain(|part, timing| other.member.timing.get(part) == Some(timing));
     row.late.retain(|part, cost| other.late.get(part) == Some(cost));
     row.late_days = None;
+    row.member.standing.excused.retain(|lab| other.member.standing.excused.contains(lab));
+    row.kept.retain(|part, _| other.kept.contains_key(part));
 
-    // A member may still have the points of a former team's work.
+    // A member may still have the points of a former team's work, or of another version.
     let Row { member, student, .. } = row;
-    student
-        .parts
-        .retain(|part, _| member.submission_for(part) == other.member.submission_for(part));
+    student.parts.retain(|part, own| {
+        let theirs = other.student.parts.get(part);
+        member.submission_for(part) == other.member.submission_for(part)
+            && theirs.is_some_and(|theirs| theirs.files == own.files)
+    });
+    row.late.retain(|part, _| row.student.parts.contains_key(part));
 }
 
 /// Returns whether two adjustments are the same, apart from the student and the date.

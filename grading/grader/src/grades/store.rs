@@ -183,16 +183,6 @@ impl Store {
         files::read(&folder, paths).map_err(CliError::failed)
     }
 
-    /// Reads the files that a student's parts were graded from. Those of later parts take
-    /// precedence.
-    pub(crate) fn load_graded_files(&self, student: &Student) -> Result<Files, CliError> {
-        let mut files = Files::new();
-        for part in student.parts.values() {
-            files.extend(self.load_files(&part.files)?);
-        }
-        Ok(files)
-    }
-
     /// Stores the student files of a submission for later use. Returns their hash.
     ///
     /// # Errors

@@ -1,9 +1,10 @@
 //! Tests that use Canvas and Moodle gradebooks. All names are fictional.
 
-use super::{class, row};
+use super::{Expected, class, row};
+use crate::support::{adjustment, run_grade, write_file};
 use grader::delivery::export::gradebook::{FilledGradebook, Platform, fill};
 use grader::delivery::export::table::Table;
-use grader::grades::gradebook::Gradebook;
+use grader::grades::gradebook::{Gradebook, Row};
 use grader::grades::record::Status;
 use labs::error::CliError;
 
@@ -30,7 +31,7 @@ fn fill_bytes(
     requested: &[&str],
 ) -> Result<(Vec<u8>, String), CliError> {
     let requested: Vec<String> = requested.iter().map(|text| (*text).to_owned()).collect();
-    let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &requested, false)?;
+    let FilledGradebook { bytes, notes, .. } = fill(file, platform, &class(), &requested, false)?;
     Ok((bytes, notes.join("\n")))
 }
 
@@ -351,5 +352,154 @@ fn a_doubled_quote_is_an_escape_only_in_a_quoted_cell() {
         assert_eq!(table.row_count(), 2, "{cell}");
         assert_eq!(table.row(0), [contents, "1"]);
         assert_eq!(table.row(1), ["b", "2"]);
+    }
+}
+
+/// Runs the command for these grades. Returns the filled file, followed by the command's output.
+fn export(rows: &[Row], command: &str, file: &str) -> String {
+    let folder = super::stored(rows);
+    write_file(folder.path().join("book"), file);
+    let command = format!("export {command} book");
+    let (_, output) = run_grade(&folder, &Vec::from_iter(command.split(' ')));
+    std::fs::read_to_string(folder.path().join("book-filled")).unwrap_or_default() + &output
+}
+
+fn passing(id: &str, name: &str, email: &str) -> Row {
+    row(id, name, email, &[("lab2a", "lab2a_01", 2.5, Status::Passed)])
+}
+
+#[test]
+fn every_guess_about_a_column_is_shown() {
+    let mut expected = Expected::default();
+    for (title, text) in [
+        ("Lab 2 quiz (7)", "chosen for lab2 only because its name is similar"),
+        ("Lab 2: A replicated log (7)", "chosen for lab2 only because"),
+        ("Lab 2, Part B (7)", "may mean more or less than lab2."),
+        ("Lab 2 (A) (7)", "may mean more or less than lab2."),
+        ("Lab 2A+2B (7)", "may mean more or less than lab2a."),
+        ("Lab 2 and Lab 3", "may mean more or less than lab2."),
+        ("Lab 2.5", "may mean more or less than lab2."),
+        ("Lab 2A", "No column was chosen for lab2b."),
+    ] {
+        let file = format!("Student,ID,Section,\"{title}\"\nB,bob,,\n");
+        expected.contains(&export(&class().rows, "canvas", &file), text);
+    }
+
+    let project = [row("bob", "", "", &[("gossip", "gossip_01", 4.0, Status::Passed)])];
+    let file = "Student,ID,Section,Quiz - one (7),Gossip (8)\nB,bob,,,\n";
+    expected.contains(&export(&project, "canvas", file), "B,bob,,,4\n");
+
+    let mut partial = passing("bob", "", "");
+    partial.rubric.parts = vec!["lab2a".to_owned(), "lab2b".to_owned()];
+    expected.contains(&export(&[partial], "moodle", MOODLE), "Of lab2, only lab2a has been graded");
+    expected.check();
+}
+
+#[test]
+fn every_guess_about_a_person_is_shown() {
+    let file = "Name,ID number,Email address,Lab 2\nAna Li,1,ana@a.edu,-\nBo Wu,2,bo@a.edu,-\n";
+    let mut expected = Expected::default();
+    for (rows, text) in [
+        (vec![passing("ana", "", "")], "only by the login in an email address: ana → 1"),
+        (vec![passing("ana", "", "ana@b.edu")], "differ, so please check: ana → 1 (Ana Li)"),
+        (vec![passing("1", "Cy Li", "")], "differ, so please check: 1 (Cy Li) → 1 (Ana Li)"),
+        (vec![passing("1", "Bo Wu", "")], "ana@a.edu,-\nBo Wu,2,bo@a.edu,-\n"),
+        (vec![passing("1", "", "bo@a.edu")], "the match is not unique: 1."),
+        (vec![passing("1", "", ""), passing("ana", "", "")], "not unique: ana → 1"),
+        (vec![row("1", "", "", &[]), passing("ana", "", "")], "ana@a.edu,-\n"),
+        (vec![row("1", "", "", &[]), passing("x", "", "")], "cells are now 0: Ana Li."),
+    ] {
+        expected.contains(&export(&rows, "moodle --nothing-is-zero", file), text);
+    }
+    expected.check();
+    assert!(!export(&[passing("1", "Li, Ána M.", "")], "moodle", file).contains("Matched"));
+}
+
+#[test]
+fn the_points_reach_their_cell_in_any_layout() {
+    let mut expected = Expected::default();
+    for (platform, file, text) in [
+        ("canvas", "Student,ID,Section,Quiz,Lab 2\nB,bob,A\n", "B,bob,A,,2.5\n"),
+        ("canvas", "Student;ID;Section;Quiz;Lab 2\nB;bob;1.2;3,50;\n", "3,50;2,5\n"),
+        ("canvas", "Student,ID,Section,Lab 2\nB,bob,\"1,2\",\n", "2\",2.5\n"),
+        ("moodle", "Name,Username,Email address,Lab 2\nB,b@id,bob@x,-\n", "bob@x,2.5\n"),
+        ("moodle", "Name,Email address,Lab 2\nA,,-\nB,bob@x,-\n", "bob@x,2.5\n"),
+        ("moodle", "Name:Email address:Lab 2\nB:bob@x:-\n", "bob@x:2.5\n"),
+        ("moodle", "Name,Email address,Lab 2,Quiz @ home\nB,bob@x,-,-\n", "bob@x,2.5,-\n"),
+        ("moodle", "Name;Email address;Lab 2;Quiz 1, 2, 3\nB;bob@x;-;-\n", "bob@x;2.5;-\n"),
+        (
+            "moodle",
+            "Name,Email,Lab 2,X (Feedback)\nA,a@x,-,\"Hi\nyes, ok\"\nB,bob@x,-,\n",
+            "b@x,2.5",
+        ),
+    ] {
+        expected.contains(&export(&[passing("bob", "", "")], platform, file), text);
+    }
+    expected.check();
+}
+
+#[test]
+fn no_adjustment_is_lost_silently() {
+    let mut expected = Expected::default();
+    for (id, part, title, text) in [
+        ("dave", "lab2", "Lab 2", "D,dave,,3\n"),
+        ("bob", "total", "Lab 2", "in no column: bob (+3 for total)"),
+        ("bob", "lab2", "Lab 2A", "in no column: bob (+3 for lab2)"),
+    ] {
+        let mut rows = class().rows;
+        rows[0].adjustments.push(adjustment(id, part, 3.0, "interview"));
+        let file = format!("Student,ID,Section,{title}\nB,bob,,\nD,dave,,\n");
+        expected.contains(&export(&rows, "canvas", &file), text);
+    }
+    expected.check();
+}
+
+#[test]
+fn a_note_about_many_students_gives_their_number() {
+    let lines: String = (0..600).map(|number| format!("Student {number},{number},,\n")).collect();
+    let file = format!("Student,ID,Section,Lab 2\n{lines}");
+    let filled =
+        fill(file.as_bytes(), Platform::Canvas, &class(), &[], false).expect("it is valid");
+    let notes = filled.notes.concat();
+    assert!(notes.contains("600 students (") && notes.len() < 500, "{notes}");
+    assert!(filled.full_notes.concat().contains("Student 599"));
+    assert!(export(&class().rows, "canvas", &file).contains("export-notes.txt has all names"));
+}
+
+#[test]
+fn editing_a_cell_changes_nothing_else() {
+    const PIECES: [&str; 8] = ["a", "é", ",", "\"", "\n", "\r\n", "x y", "1"];
+    for seed in 0..500_u64 {
+        let mut state = seed;
+        let mut below = |limit: usize| {
+            state = xxhash_rust::xxh3::xxh3_64(&state.to_le_bytes());
+            state as usize % limit
+        };
+        let mut rows = Vec::new();
+        let mut writer = csv::WriterBuilder::new().flexible(true).from_writer(Vec::new());
+        for _ in 0..3 {
+            let mut cells = Vec::new();
+            for _ in 0..2 + below(3) {
+                cells.push(String::from_iter((0..below(4)).map(|_| PIECES[below(PIECES.len())])));
+            }
+            writer.write_record(&cells).expect("it fits in memory");
+            rows.push(cells);
+        }
+        let bytes = writer.into_inner().expect("it fits in memory");
+        let mut table = Table::read(&bytes, |table| table.row(0).len() > 1).expect("it is CSV");
+        assert_eq!(table.bytes(), bytes, "seed {seed}");
+
+        for _ in 0..3 {
+            let row = below(3);
+            let column = below(6);
+            table.set(row, column, "2,5");
+            let length = rows[row].len().max(column + 1);
+            rows[row].resize(length, String::new());
+            rows[row][column] = "2,5".to_owned();
+        }
+        let bytes = table.bytes();
+        let reader =
+            csv::ReaderBuilder::new().flexible(true).has_headers(false).from_reader(&bytes[..]);
+        assert_eq!(Vec::from_iter(reader.into_records().flatten()), rows, "seed {seed}");
     }
 }

@@ -5,11 +5,14 @@ mod gradebook;
 mod machines;
 mod pages;
 pub(crate) mod platforms;
+mod versions;
 
+use crate::support::{adjust, save_members, save_rubric, temp_dir};
 use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::{
     GradingConditions, PartResult, Scoring, Seeds, Status, Student, Test, TestResult,
 };
+use grader::grades::store::Store;
 
 /// Creates a student with results: part, test, points and status.
 pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64, Status)]) -> Row {
@@ -82,4 +85,36 @@ fn class() -> Gradebook {
         row("dave", "", "", &[]),
     ];
     Gradebook { rows, ..Gradebook::default() }
+}
+
+/// Stores these grades in `grades` below a new folder, with the rubric of the first.
+fn stored(rows: &[Row]) -> tempfile::TempDir {
+    let folder = temp_dir();
+    let store = Store::create(&folder.path().join("grades")).expect("the folder is writable");
+    for row in rows.iter().filter(|row| !row.student.parts.is_empty()) {
+        store.save(&row.student).expect("the folder is writable");
+    }
+    for entry in rows.iter().flat_map(|row| &row.adjustments) {
+        adjust(&store, &entry.id, &entry.part, entry.points, &entry.reason);
+    }
+    save_members(&store, &Vec::from_iter(rows.iter().map(|row| row.member.clone())));
+    save_rubric(&store, &rows[0].rubric);
+    folder
+}
+
+/// Collects the failures of a table of cases, so that one run shows them all.
+#[derive(Default)]
+struct Expected(Vec<String>);
+
+impl Expected {
+    fn contains(&mut self, output: &str, text: &str) {
+        if !output.contains(text) {
+            self.0.push(format!("expected {text:?} in {output:?}"));
+        }
+    }
+
+    #[track_caller]
+    fn check(self) {
+        assert!(self.0.is_empty(), "{}", self.0.join("\n"));
+    }
 }

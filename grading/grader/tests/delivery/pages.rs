@@ -1,7 +1,8 @@
 //! Tests of the feedback pages that are sent to students.
 
 use super::row;
-use crate::support::{run_grade, save_members, temp_dir, write_file};
+use crate::support::{adjustment, run_grade, save_members, temp_dir, write_file};
+use grader::grades::gradebook::Row;
 use grader::grades::record::Status;
 use grader::grades::store::Store;
 use std::path::Path;
@@ -82,4 +83,56 @@ fn writes_a_list_for_mail_merge() {
     assert!(
         run_pages(folder.path(), &[]).contains("pages is not empty. Choose a different folder")
     );
+}
+
+/// Returns the page that is attached to the first of these Canvas submissions.
+fn page_for(rows: &[Row], submissions: &[&str]) -> String {
+    let folder = super::stored(rows);
+    for name in submissions {
+        write_file(folder.path().join("class").join(name).join("election.rs"), "fn f() {}");
+    }
+    let output = run_pages(folder.path(), &["class"]);
+    assert!(output.contains("pages.zip contains"), "{output}");
+    read_archive(&folder.path().join("pages.zip")).1
+}
+
+/// Creates a student of a class list, who has a private adjustment.
+fn listed(id: &str, name: &str, group: &str, submission: &str) -> Row {
+    let mut row = row(submission, name, "", &[("lab2a", "lab2a_01", 5.0, Status::Passed)]);
+    row.member.id = id.to_owned();
+    row.member.group = group.to_owned();
+    row.adjustments.push(adjustment(id, "lab2a", -1.0, &format!("private to {id}")));
+    row
+}
+
+#[test]
+fn a_group_sees_nothing_that_concerns_one_member() {
+    // Canvas's numbers may or may not be in the class list.
+    for number in ["1001", "7777"] {
+        let mut rows = ["1001", "1002"].map(|id| listed(id, "", "Team X", "teamx"));
+        rows[0].member.standing.excused.insert("lab1".to_owned());
+        let page = page_for(&rows, &[&format!("teamx_{number}_50001_lab")]);
+        assert!(!page.contains("private to") && !page.contains("Excused"), "{number}: {page}");
+        assert!(page.contains("whole group"), "{page}");
+    }
+}
+
+#[test]
+fn a_namesake_does_not_get_the_page_of_a_listed_student() {
+    let rows = [listed("1002", "Ana Li", "", "liana-1002")];
+    let folder = super::stored(&rows);
+    for name in ["liana_1001_50001_lab", "liana_1002_50002_lab", "liana_1003_50003_lab"] {
+        write_file(folder.path().join("class").join(name).join("election.rs"), "fn f() {}");
+    }
+    run_pages(folder.path(), &["class"]);
+    assert_eq!(read_archive(&folder.path().join("pages.zip")).0, ["liana_1002_50002_grades.html"]);
+}
+
+#[test]
+fn a_member_whose_upload_was_superseded_gets_the_page_that_counts() {
+    let superseded = row("liana", "", "", &[("lab2a", "lab2a_01", 5.0, Status::Failed)]);
+    let rows =
+        [listed("1001", "Ana Li", "X", "wubo"), listed("1002", "Bo Wu", "X", "wubo"), superseded];
+    let page = page_for(&rows, &["liana_1001_50001_lab", "wubo_1002_50002_lab"]);
+    assert!(page.contains("private to 1001"), "{page}");
 }

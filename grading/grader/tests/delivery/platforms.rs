@@ -1,13 +1,11 @@
 //! Tests that exports for platforms and CI systems handle malicious student text safely.
 
-use super::{class, row};
-use crate::support::lab2a;
-use grader::delivery::cli::Tool;
-use grader::delivery::export::{class as whole, similarity};
+use super::{Expected, class, row};
+use crate::support::{adjustment, lab2a, run_grade};
+use grader::delivery::export::class as whole;
 use grader::delivery::platforms::{Format, for_student, render};
 use grader::grades::gradebook::{Gradebook, Row};
 use grader::grades::record::Status;
-use labs::files::Files;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -145,31 +143,60 @@ fn secret_seeds_and_hidden_tests_stay_secret() {
     assert!(!autolab.contains("lab2a_01") && !autolab.contains("script"), "{autolab}");
 }
 
+/// Runs the command for a class of one student.
+fn export(row: &Row, command: &str) -> String {
+    let command = format!("export {command}");
+    run_grade(super::stored(std::slice::from_ref(row)), &Vec::from_iter(command.split(' '))).1
+}
+
 #[test]
-fn exports_for_plagiarism_checkers_contain_no_names() {
-    let files_with = |text: &str| {
-        Files::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())])
-    };
-    let students = [("001", "alice"), ("002", "bob")].map(|(label, owner)| similarity::Entry {
-        label: label.to_owned(),
-        owner: owner.to_owned(),
-        files: files_with(label),
-    });
-    let (tree, names) = similarity::build_export(Tool::Jplag, &files_with("base"), &students);
-    let paths: Vec<&str> = tree.keys().map(String::as_str).collect();
-    assert_eq!(
-        paths,
-        [
-            "base/raft/src/core/election.rs",
-            "submissions/001/raft/src/core/election.rs",
-            "submissions/002/raft/src/core/election.rs"
-        ]
-    );
-    assert_eq!(names, "number,student\n001,alice\n002,bob\n");
-    let (tree, _) = similarity::build_export(Tool::Dolos, &files_with("base"), &students);
-    assert!(tree.keys().map(String::as_str).eq([
-        "base.rs",
-        "submissions/001.rs",
-        "submissions/002.rs"
-    ]));
+fn platforms_do_not_show_which_hidden_test_failed() {
+    for format in ["prairielearn", "autolab", "classroom50"] {
+        let [first, second] = [0, 1].map(|failed| {
+            let mut row = malicious_row();
+            lab2a(&mut row.student).results.rotate_left(failed);
+            row.rubric.hidden = row.student.results().map(|result| result.test.clone()).collect();
+            let output = export(&row, format);
+            String::from_iter(output.lines().filter(|line| !line.contains("datetime")))
+        });
+        assert_eq!(first, second);
+        assert!(first.contains("Hidden tests") && !first.contains("failed"), "{first}");
+    }
+}
+
+#[test]
+fn exports_explain_unusual_grades() {
+    let mut expected = Expected::default();
+    let mut row = malicious_row();
+    row.member.email = "a@x.edu".to_owned();
+    row.adjustments.push(adjustment("alice", "lab2", 2.0, "interview"));
+    lab2a(&mut row.student).notes.push("A file is missing.".to_owned());
+    lab2a(&mut row.student).results[0].report = Some("a\u{ffff}b".to_owned());
+    for (command, text) in [
+        ("prairielearn", "A file is missing."),
+        ("autolab", "A file is missing."),
+        ("classroom50", "Adjustments"),
+        ("codegrade a@x.edu", "7/10"),
+        ("junit", "a\u{fffd}b"),
+    ] {
+        expected.contains(&export(&row, command), text);
+    }
+
+    let mut excused = malicious_row();
+    excused.member.standing.excused.insert("lab2".to_owned());
+    for format in ["autolab", "classroom50", "codegrade", "gradescope"] {
+        expected.contains(&export(&excused, format), "nothing to export for alice");
+    }
+    expected.check();
+}
+
+#[test]
+fn a_long_error_in_every_test_stays_below_a_megabyte() {
+    let mut row = malicious_row();
+    let results = &mut lab2a(&mut row.student).results;
+    results[0].report = Some("x".repeat(6_000));
+    *results = vec![results[0].clone(); 177];
+    for format in ["prairielearn", "gradescope"] {
+        assert!((10_000..1_000_000).contains(&export(&row, format).len()), "{format}");
+    }
 }

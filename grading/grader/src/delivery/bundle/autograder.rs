@@ -27,7 +27,7 @@ use labrpc::atomic;
 use labs::error::CliError;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The percentage of the platform's time limit that grading may use. The platform also needs time
@@ -51,13 +51,15 @@ pub fn main(arguments: &BundledArguments) -> Result<ExitCode, CliError> {
     let (Some(submission), Some(results)) = (&arguments.submission, &arguments.results) else {
         return prepare(root, &image_config);
     };
-    let config = match &arguments.config {
-        Some(path) => read_config(path)?,
-        None => image_config.clone(),
-    };
 
     // Write a results file first. The platform may kill the grader at any moment, for example if
     // memory runs out.
+    let config = match &arguments.config {
+        Some(path) => read_config(path).inspect_err(|error| {
+            write(results, hosts::error_results(&image_config, &format!("{error}.")));
+        })?,
+        None => image_config.clone(),
+    };
     write(results, hosts::error_results(&config, "The grader stopped before it ran any test."));
 
     let matches_image = config.kit == image_config.kit && config.solved <= image_config.solved;
@@ -213,6 +215,13 @@ fn grade(
     path: &Path,
     started_at: Instant,
 ) -> Result<ExitCode, CliError> {
+    // Start the timer first, because preparing the kit can take a build.
+    let shared = Arc::new(OnceLock::new());
+    exit_at(
+        started_at + Duration::from_secs(config.seconds * USABLE_PERCENT / 100),
+        shared.clone(),
+    );
+
     let kit = Kit::load(root)?;
     let sandbox = sandbox(config)?;
     let mut workshop = Workshop::acquire(root, &sandbox)?;
@@ -234,16 +243,10 @@ fn grade(
         rubric: config.rubric.clone(),
         ..Gradebook::default()
     };
-    let live_results = Arc::new(Mutex::new(LiveResults {
-        gradebook,
-        host: config.host,
-        path: path.to_owned(),
-        started_at,
-    }));
-    lock(&live_results).write();
-
-    let deadline = started_at + Duration::from_secs(config.seconds * USABLE_PERCENT / 100);
-    exit_at(deadline, live_results.clone());
+    let live_results = shared.get_or_init(|| {
+        Mutex::new(LiveResults { gradebook, host: config.host, path: path.to_owned(), started_at })
+    });
+    lock(live_results).write();
 
     // Run the tests. There are no reference timings, so only the platform's time limit applies.
     let seeds = SeedsByPart::reuse(config.parts.clone());
@@ -254,14 +257,48 @@ fn grade(
         solved: config.solved.clone(),
         times: ReferenceTimes::new(),
     };
-    if let Err(error) =
-        grader.grade(&workshop, &tests, &submitted_files, |new| lock(&live_results).record(new))
-    {
-        say!("error: {error}");
-        lock(&live_results).give_up(&error.message);
-    }
-    lock(&live_results).report("Graded");
+    run_tests(&grader, &workshop, &tests, &submitted_files, live_results);
+    lock(live_results).report("Graded");
     Ok(ExitCode::SUCCESS)
+}
+
+/// Runs the tests, and records each result as soon as it is final.
+fn run_tests(
+    grader: &Grader,
+    workshop: &Workshop,
+    tests: &[&Test],
+    submission: &SubmittedFiles,
+    live_results: &Mutex<LiveResults>,
+) {
+    // A failure must not count if the time runs out before it is retried with the released Raft.
+    let released = grader.kit.released_raft(grader.solved.as_deref()).unwrap_or_default();
+    let list = &grader.kit.student_files;
+    let mut retried = tests.to_vec();
+    retried.retain(|test| {
+        let uses_released =
+            list.required_files(&test.part).iter().any(|file| released.contains_key(*file));
+        uses_released && !list.needs_only_raft(&test.part)
+    });
+    let may_change = |result: &TestResult| {
+        result.status == Status::Failed && retried.iter().any(|test| test.name == result.test)
+    };
+
+    let outcome = grader.grade(workshop, tests, submission, |result| {
+        if !may_change(result) {
+            lock(live_results).record(result);
+        }
+    });
+    match outcome {
+        Ok(results) => {
+            for result in &results {
+                lock(live_results).record(result);
+            }
+        }
+        Err(error) => {
+            say!("error: {error}");
+            lock(live_results).give_up(&error.message);
+        }
+    }
 }
 
 fn lock(live_results: &Mutex<LiveResults>) -> MutexGuard<'_, LiveResults> {
@@ -269,11 +306,12 @@ fn lock(live_results: &Mutex<LiveResults>) -> MutexGuard<'_, LiveResults> {
 }
 
 /// Starts a thread that writes the results so far at the deadline, and exits the program.
-fn exit_at(deadline: Instant, live_results: Arc<Mutex<LiveResults>>) {
+fn exit_at(deadline: Instant, shared: Arc<OnceLock<Mutex<LiveResults>>>) {
     std::thread::spawn(move || {
         std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
         // Nothing else is written while this thread holds the lock.
-        if let Ok(live_results) = live_results.lock() {
+        let guard = shared.get().map(Mutex::lock);
+        if let Some(Ok(live_results)) = &guard {
             live_results.write();
             live_results.report("Time limit reached");
         }

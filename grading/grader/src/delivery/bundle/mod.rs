@@ -209,7 +209,7 @@ fn load_rubric(
 fn check_whole_points(prepared_kit: &PreparedKit, rubric: &Rubric) -> Result<(), CliError> {
     for test in &prepared_kit.artifacts.listed_tests {
         let points = rubric.points_for(test);
-        if prepared_kit.parts.contains(&test.part) && points.fract() != 0.0 {
+        if prepared_kit.parts.contains(&test.part) && (points - points.round()).abs() > 1e-6 {
             return Err(CliError::usage(format!(
                 "Classroom 50 only accepts whole points, but {} is worth {points}. Change the \
                  points in the rubric",

@@ -20,9 +20,11 @@ pub fn junit(gradebook: &Gradebook) -> Result<String, CliError> {
         suite.add_properties(row.caveats.iter().map(|caveat| ("caveat", caveat.as_str())));
         report.add_test_suite(suite);
     }
-    report
+    let xml = report
         .to_string()
-        .map_err(|error| CliError::failed(format!("cannot write the results as XML: {error}")))
+        .map_err(|error| CliError::failed(format!("cannot write the results as XML: {error}")))?;
+    // XML forbids these two characters, but the library removes only control characters.
+    Ok(xml.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
 }
 
 fn test_case(row: &Row, result: &TestResult) -> TestCase {
@@ -46,7 +48,7 @@ pub fn markdown_table(gradebook: &Gradebook) -> String {
     let labs = labs(gradebook.rows.iter().map(|row| &row.student));
     let mut out = format!(
         "| student | {} | first problem |\n|---|{}---|\n",
-        labs.join(" | "),
+        Vec::from_iter(labs.iter().map(|lab| gradebook.lab_title(lab))).join(" | "),
         "---:|".repeat(labs.len())
     );
     for row in &gradebook.rows {
@@ -65,6 +67,9 @@ pub fn markdown_table(gradebook: &Gradebook) -> String {
 }
 
 fn points_cell(row: &Row, lab: &str) -> String {
+    if row.member.standing.is_excused(lab) {
+        return "excused".to_owned();
+    }
     let points = row.points(lab);
     format!("{} of {}", points.format_short(), format_points(points.max))
 }

@@ -22,6 +22,9 @@ pub(super) struct ColumnAssignment {
 const PREFIXES: [&str; 2] = ["assignment:", "aufgabe:"];
 /// What Moodle writes in parentheses after a column with points. Canvas writes a number.
 const SUFFIXES: [&str; 2] = ["real", "punkte"];
+const PART_LETTERS: [&str; 4] = ["a", "b", "c", "d"];
+/// What can stand between two numbers or letters in a title.
+const CONNECTING_WORDS: [&str; 6] = ["", "and", "lab", "part", "parts", "to"];
 
 /// A column that can receive points.
 pub(super) struct Column {
@@ -32,29 +35,51 @@ pub(super) struct Column {
 }
 
 impl Column {
-    /// Returns whether this is the column's name, with or without what the platform adds to it.
-    fn is_named(&self, name: &str) -> bool {
-        let title = self.title.to_lowercase();
-        let mut bare = title.as_str();
+    /// Returns the title in lower case, without what the platform appends to it.
+    fn bare_title(&self) -> String {
+        let title = self.title.trim().to_lowercase();
         if let Some((before, suffix)) =
-            bare.strip_suffix(')').and_then(|rest| rest.rsplit_once('('))
+            title.strip_suffix(')').and_then(|rest| rest.rsplit_once('('))
             && (suffix.parse::<u64>().is_ok() || SUFFIXES.contains(&suffix))
         {
-            bare = before;
+            return before.to_owned();
         }
+        title
+    }
+
+    /// Returns whether this is the column's name, with or without what the platform adds to it.
+    fn is_named(&self, name: &str) -> bool {
+        let bare = &self.bare_title()[..];
         let without_prefix = PREFIXES.iter().find_map(|prefix| bare.strip_prefix(prefix));
         let name = without_blanks(name);
-        [&title, bare, without_prefix.unwrap_or(bare)].map(without_blanks).contains(&name)
+        [&self.title, bare, without_prefix.unwrap_or(bare)].map(without_blanks).contains(&name)
     }
 
     /// Explains why the column is not selected for a part although its name is similar.
     fn refusal(&self, part: &str) -> String {
         format!(
-            "`{0}` already contains grades, and its name is only similar. To replace them with the \
-             {part} points, add --column '{part}={1}'",
+            "`{}` already contains grades, and its name is only similar. To replace them with the \
+             {part} points, add {}",
             self.title,
-            self.title.replace('\'', "'\\''")
+            self.option(part)
         )
+    }
+
+    /// Returns the option that selects this column for a part, quoted for the shell.
+    fn option(&self, part: &str) -> String {
+        format!("--column '{part}={}'", self.title.replace('\'', "'\\''"))
+    }
+
+    /// Assigns the column, which was looked up by `name`, and adds a note if that is a guess.
+    fn assign(&self, part: &str, name: &str, notes: &mut Vec<String>) -> ColumnAssignment {
+        if !self.is_named(name) {
+            notes.push(format!(
+                "`{}` was chosen for {part} only because its name is similar, so please check. \
+                 --column '{part}=NAME' selects another column.",
+                self.title
+            ));
+        }
+        ColumnAssignment { column: self.index, part: part.to_owned() }
     }
 }
 
@@ -64,7 +89,7 @@ fn without_blanks(text: &str) -> String {
 
 /// Matches columns to labs and parts, either by title or according to `requested`, the instructor's
 /// list of `PART=COLUMN` pairs. A filled column is selected only by its exact name. Adds a note
-/// about each one that is skipped for that reason.
+/// about each one that is skipped for that reason, and about each guess.
 ///
 /// # Errors
 /// Returns an error if the column or part is unknown or ambiguous. The message lists the
@@ -96,7 +121,7 @@ pub(super) fn choose(
         if assignments.iter().any(|assignment| assignment.column == column.index) {
             bail!("`{}` is selected twice. Remove one --column", column.title);
         }
-        assignments.push(ColumnAssignment { column: column.index, part: part.to_owned() });
+        assignments.push(column.assign(part, title.trim(), notes));
     }
     Ok(assignments)
 }
@@ -111,10 +136,14 @@ fn match_titles(
     let mut refusals = Vec::new();
     let mut columns_by_part: BTreeMap<&str, Vec<&Column>> = BTreeMap::new();
     for column in columns {
-        match find_mention(&column.title, graded_parts) {
+        match find_mention(&column.bare_title(), graded_parts) {
             Some(Mention::Clear(part)) => columns_by_part.entry(part).or_default().push(column),
             Some(Mention::LabOrPartA(lab)) => refusals.push(format!(
                 "`{}` may mean {lab} or {lab}a. To fill it, select it with --column",
+                column.title
+            )),
+            Some(Mention::Qualified(part)) => refusals.push(format!(
+                "`{}` may mean more or less than {part}. To fill it, select it with --column",
                 column.title
             )),
             None => {}
@@ -131,19 +160,26 @@ fn match_titles(
             [column] if column.is_filled && !column.is_named(part) => {
                 refusals.push(column.refusal(part));
             }
-            [column] => {
-                assignments.push(ColumnAssignment { column: column.index, part: part.to_owned() })
-            }
+            [column] => assignments.push(column.assign(part, part, notes)),
             [first, second, ..] => bail!(
-                "both `{0}` and `{1}` match {part}. Select one with --column '{part}={1}'",
+                "both `{}` and `{}` match {part}. Select one with {}",
                 first.title,
-                second.title
+                second.title,
+                second.option(part)
             ),
         }
     }
 
     if !assignments.is_empty() {
         notes.extend(refusals.iter().map(|refusal| format!("{refusal}.")));
+        let is_filled = |name: &str| assignments.iter().any(|chosen| chosen.part == name);
+        let mut others = graded_parts.to_vec();
+        others.retain(|name| {
+            !has_parts(name, graded_parts) && !is_filled(name) && !is_filled(lab(name))
+        });
+        if !others.is_empty() {
+            notes.push(format!("No column was chosen for {}.", others.join(", ")));
+        }
         return Ok(assignments);
     }
     let part = graded_parts.first().map_or(TOTAL, String::as_str);
@@ -195,29 +231,50 @@ enum Mention<'a> {
     Clear(&'a str),
     /// In `Lab 3 - A replicated service`, the letter may be an article or a part of this lab.
     LabOrPartA(&'a str),
+    /// Another number or letter follows, as in `Lab 2, part B` and `Lab 2A+2B`.
+    Qualified(&'a str),
 }
 
-/// Finds the first of these labs and parts in a title. `Lab 2 basics` mentions `lab2`, but
-/// `Lab 2b` and `Lab 2-b` mention one of its parts.
+/// Finds the first of these labs and parts in a title in lower case. `lab 2 basics` mentions
+/// `lab2`, but `lab 2b` and `lab 2-b` mention one of its parts.
 fn find_mention<'a>(title: &str, graded_parts: &'a [String]) -> Option<Mention<'a>> {
-    let title = title.to_lowercase();
     for name in graded_parts {
-        let Some(rest) = text_after(&title, name) else { continue };
-        let has_parts = graded_parts.iter().any(|part| part != name && lab(part) == name);
-        let words = rest.trim_start_matches(is_blank);
-        let next_word = words.split(|ch: char| !ch.is_alphanumeric()).next();
-        if !has_parts || !matches!(next_word, Some("a" | "b" | "c" | "d")) {
-            return Some(Mention::Clear(name));
+        let Some(rest) = text_after(title, name) else { continue };
+        let is_article = rest.split_once(" a ").is_some_and(|(before, after)| {
+            !before.contains(char::is_alphanumeric) && after.starts_with(char::is_alphanumeric)
+        });
+
+        // A letter directly after a lab continues the name of a part, which comes later in the list.
+        let next_word = words(rest.trim_start_matches(is_blank)).next().unwrap_or_default();
+        if has_parts(name, graded_parts) && PART_LETTERS.contains(&next_word) {
+            if is_article {
+                return Some(Mention::LabOrPartA(name));
+            }
+            continue;
         }
 
-        if let Some((before, after)) = rest.split_once(" a ")
-            && before.chars().all(is_blank)
-            && after.starts_with(char::is_alphanumeric)
-        {
-            return Some(Mention::LabOrPartA(name));
+        let next_word = words(rest).find(|word| !CONNECTING_WORDS.contains(word));
+        if !is_article && next_word.is_some_and(is_number_of_part) {
+            return Some(Mention::Qualified(name));
         }
+        return Some(Mention::Clear(name));
     }
     None
+}
+
+fn has_parts(name: &str, graded_parts: &[String]) -> bool {
+    graded_parts.iter().any(|part| part != name && lab(part) == name)
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|ch: char| !ch.is_alphanumeric())
+}
+
+/// Returns whether a word looks like `3`, `b`, `2b` or `lab3`.
+fn is_number_of_part(word: &str) -> bool {
+    let word = word.strip_prefix("lab").unwrap_or(word);
+    let letter = word.strip_prefix(|ch: char| ch.is_ascii_digit()).unwrap_or(word);
+    letter.is_empty() || PART_LETTERS.contains(&letter)
 }
 
 /// Returns what follows a name in a title, if the name occurs there as whole words.

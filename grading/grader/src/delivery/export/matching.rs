@@ -6,7 +6,8 @@
 
 use crate::grades::gradebook::{Member, Row};
 use crate::intake::{Identity, Platform};
-use crate::people::Index;
+use crate::naming::{fuzzy_key, normalize};
+use crate::people::{Index, Person};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The result of matching gradebook entries to graded students.
@@ -14,78 +15,147 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Matches<'a> {
     /// The grades of each person, by their position in the gradebook.
     pub(super) rows_by_person: BTreeMap<usize, &'a Row>,
-    /// People who were matched by name only.
-    pub(super) by_name: Vec<String>,
+    /// The matches, as `student → entry`, by what they are based on.
+    pub(super) by_evidence: BTreeMap<Evidence, Vec<String>>,
+    /// The graded students who fit several entries, or one that another student fits too.
+    pub(super) ambiguous: Vec<String>,
     /// The IDs of the graded students who were not found.
     pub(super) unmatched: Vec<String>,
+}
+
+/// What a match is based on, strongest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Evidence {
+    Id,
+    /// The student's ID is the part of the entry's email address before the `@`.
+    Login,
+    /// An ID is the same, but the names or the email addresses are not.
+    Contradictory,
+    Name,
+}
+
+impl Evidence {
+    /// Returns what staff are told about such matches, unless they are certain.
+    pub(super) fn warning(self) -> Option<&'static str> {
+        match self {
+            Evidence::Id => None,
+            Evidence::Login => Some("Matched only by the login in an email address"),
+            Evidence::Contradictory => {
+                Some("Matched by ID, but the names or email addresses differ, so please check")
+            }
+            Evidence::Name => Some("Matched only by name, so please check"),
+        }
+    }
+}
+
+/// A graded student who fits an entry.
+struct Claim<'a> {
+    row: &'a Row,
+    evidence: Evidence,
 }
 
 /// Matches people by student number, login and email address. Two people in the class may share a
 /// name while the gradebook lists only one of them, so a name is used only if nothing else is known
 /// about a person and nobody else matches.
-pub(super) fn match_people<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
+pub(super) fn match_people<'a>(people: &[Person], rows: &'a [Row]) -> Matches<'a> {
+    let index = Index::new(people);
     let mut matches = Matches::default();
-    let mut rows_by_name: BTreeMap<usize, Vec<&Row>> = BTreeMap::new();
+    let mut claims: BTreeMap<usize, Vec<Claim<'_>>> = BTreeMap::new();
     for row in rows {
-        match find_person(index, &row.member) {
-            // The first row wins. Submissions that match no student come last, so they never
-            // replace the one that counts.
-            Lookup::ById(person) => {
-                matches.rows_by_person.entry(person).or_insert(row);
+        match find_person(&index, people, &row.member) {
+            Lookup::Found(person, evidence) => {
+                claims.entry(person).or_default().push(Claim { row, evidence });
             }
-            Lookup::ByName(person) => rows_by_name.entry(person).or_default().push(row),
+            Lookup::Ambiguous => matches.ambiguous.push(row.member.display_name()),
             Lookup::NotFound => matches.unmatched.push(row.member.id.clone()),
         }
     }
 
-    // Accept a match by name only if no other row claims the same person.
-    for (person, rows) in rows_by_name {
-        if let [row] = rows[..]
-            && !matches.rows_by_person.contains_key(&person)
-        {
-            matches.by_name.push(row.member.id.clone());
+    for (person, mut claims) in claims {
+        let describe = |row: &Row| {
+            format!("{} → {}", row.member.display_name(), people[person].display_name())
+        };
+        if let Some(position) = winner(&claims) {
+            let Claim { row, evidence } = claims.remove(position);
             matches.rows_by_person.insert(person, row);
-        } else {
-            matches.unmatched.extend(rows.iter().map(|row| row.member.id.clone()));
+            matches.by_evidence.entry(evidence).or_default().push(describe(row));
         }
+        matches.ambiguous.extend(claims.iter().map(|claim| describe(claim.row)));
     }
     matches
 }
 
-/// How a student was found in the gradebook, and at which position.
+/// Returns which of the claims to one entry counts, if that is clear.
+fn winner(claims: &[Claim<'_>]) -> Option<usize> {
+    if claims.len() == 1 {
+        return Some(0);
+    }
+    // Submissions that count for no student come last, so they never replace the one that counts.
+    // But a student without any may be their author, and must not get a zero.
+    let first = claims.iter().position(|claim| claim.evidence <= Evidence::Login)?;
+    if claims[first].row.member.submission.is_some() { Some(first) } else { None }
+}
+
+/// Whether a student was found in the gradebook, and at which position.
 enum Lookup {
-    ById(usize),
-    ByName(usize),
-    /// Nobody matches, or several people do.
+    Found(usize, Evidence),
+    Ambiguous,
     NotFound,
 }
 
 /// Finds a graded student in the gradebook.
-fn find_person(index: &Index, member: &Member) -> Lookup {
+fn find_person(index: &Index, people: &[Person], member: &Member) -> Lookup {
     // All IDs that the gradebook knows must agree on one person.
     let ids = member.other_ids.iter().chain([&member.email, &member.id]);
     let candidates = ids.filter_map(|id| index.by_id(id).cloned());
     if let Some(common) = candidates.reduce(|left, right| &left & &right) {
-        return match only_person(&common) {
-            Some(person) => Lookup::ById(person),
-            None => Lookup::NotFound,
-        };
+        let Some(person) = only_person(&common) else { return Lookup::Ambiguous };
+        let evidence = compare(member, &people[person]);
+
+        // One student's number in the class list can be another's number on the platform.
+        let is_somebody_else = evidence == Evidence::Contradictory
+            && find_by_name(index, &member.name).is_some_and(|other| other != person);
+        return if is_somebody_else { Lookup::Ambiguous } else { Lookup::Found(person, evidence) };
     }
     if !member.other_ids.is_empty() || !member.email.is_empty() {
         return Lookup::NotFound;
     }
 
-    // Try each platform's spelling of names. Without a class list, the ID is the name that the
-    // platform gave to the submission.
-    let identity = Identity { identifiers: vec![member.name_or_id().to_owned()] };
-    for platform in Platform::ALL {
-        if let Ok(people) = index.find(platform, &identity)
-            && let Some(person) = only_person(&people)
-        {
-            return Lookup::ByName(person);
-        }
+    // Without a class list, the ID is the name that the platform gave to the submission.
+    match find_by_name(index, member.name_or_id()) {
+        Some(person) => Lookup::Found(person, Evidence::Name),
+        None => Lookup::NotFound,
     }
-    Lookup::NotFound
+}
+
+/// Compares what else is known about a student and an entry that share an ID.
+fn compare(member: &Member, person: &Person) -> Evidence {
+    if !member.email.is_empty() && !person.email.is_empty() {
+        let is_same = normalize(&member.email) == normalize(&person.email);
+        return if is_same { Evidence::Id } else { Evidence::Contradictory };
+    }
+
+    // Lists differ in the order of names, and in whether they have middle names.
+    let own = name_words(&member.name);
+    let theirs = name_words(&person.name);
+    if !own.is_empty() && !theirs.is_empty() {
+        let is_same = own.is_subset(&theirs) || theirs.is_subset(&own);
+        return if is_same { Evidence::Id } else { Evidence::Contradictory };
+    }
+
+    let is_login = normalize(&person.email).starts_with(&format!("{}@", normalize(&member.id)));
+    if is_login { Evidence::Login } else { Evidence::Id }
+}
+
+fn name_words(name: &str) -> BTreeSet<String> {
+    name.split([' ', ',', '-']).map(fuzzy_key).filter(|word| !word.is_empty()).collect()
+}
+
+/// Finds the only person with this name, in any platform's spelling.
+fn find_by_name(index: &Index, name: &str) -> Option<usize> {
+    let identity = Identity { identifiers: vec![name.to_owned()] };
+    let mut platforms = Platform::ALL.into_iter();
+    platforms.find_map(|platform| only_person(&index.find(platform, &identity).ok()?))
 }
 
 /// Returns the person in a set of exactly one.

@@ -4,6 +4,7 @@ pub mod class;
 mod columns;
 pub mod gradebook;
 mod matching;
+mod sheet;
 pub mod similarity;
 pub mod table;
 
@@ -11,7 +12,9 @@ use crate::delivery::cli::{
     ClassArguments, Export, GradebookArguments, GradesArgument, SubmissionArguments,
 };
 use crate::delivery::platforms::{self, Format};
+use crate::disk::ensure_not_input;
 use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::lookup;
 use crate::grades::store::Store;
 use crate::report::staleness;
 use crate::report::summary;
@@ -19,9 +22,11 @@ use crate::report::visible;
 use crate::runner::{hidden, seeds};
 use gradebook::{FilledGradebook, Platform};
 use labs::error::CliError;
-use labs::suggest;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+
+/// The file in the grades folder with the unshortened notes of the last gradebook export.
+const NOTES_FILE: &str = "export-notes.txt";
 
 /// Runs the command.
 pub fn main(export: &Export) -> Result<ExitCode, CliError> {
@@ -55,8 +60,7 @@ fn export_submission(
     format: Format,
 ) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.class.grades.grades)?;
-    let gradebook = Gradebook::load(&store)?;
-    let row = select_row(&gradebook, arguments.student.as_deref())?;
+    let row = &select_row(&store, arguments.student.as_deref())?;
 
     // The check may add caveats to the grade, so the row is read again.
     staleness::check(&store, row.member.submission.as_deref())?;
@@ -64,6 +68,15 @@ fn export_submission(
     let row = checked.iter().find(|other| other.member == row.member).unwrap_or(row);
     for warning in [row.caveats.clone(), row.flag_messages(), row.range_warnings()].concat() {
         note!("{warning}");
+    }
+
+    // Only PrairieLearn can be told that there is nothing to grade. The others would record a zero.
+    if row.student.parts.is_empty() && row.adjustments.is_empty() && format != Format::Prairielearn
+    {
+        return Err(CliError::failed(format!(
+            "nothing to export for {}: no graded work counts for this student",
+            row.member.display_name()
+        )));
     }
 
     let row = visible::disguise(row, &hidden::returned(&store)?);
@@ -80,20 +93,19 @@ fn export_submission(
 }
 
 /// Returns this student's row. The student may be omitted if there is only one.
-fn select_row<'a>(gradebook: &'a Gradebook, student: Option<&str>) -> Result<&'a Row, CliError> {
-    let known_ids: Vec<String> = gradebook.rows.iter().map(|row| row.member.id.clone()).collect();
-    match (student, &gradebook.rows[..]) {
-        (Some(id), rows) => rows
-            .iter()
-            .find(|row| row.member.id == id)
-            .ok_or_else(|| CliError::usage(suggest::unknown_prefix(id, &known_ids))),
-        (None, [row]) => Ok(row),
-        (None, _) => Err(CliError::usage(format!(
-            "the grades contain {} students. Specify one, for example {}",
-            known_ids.len(),
-            known_ids.first().map_or("alice", String::as_str)
-        ))),
+fn select_row(store: &Store, student: Option<&str>) -> Result<Row, CliError> {
+    let mut rows = match student {
+        Some(name) => lookup::rows(store, name)?,
+        None => Gradebook::load(store)?.rows,
+    };
+    if rows.len() == 1 {
+        return Ok(rows.remove(0));
     }
+    Err(CliError::usage(format!(
+        "this format is for one student, but there are {}. Specify one, for example {}",
+        rows.len(),
+        rows.first().map_or("alice", |row| &row.member.id)
+    )))
 }
 
 /// Returns what a file descriptor of this process refers to.
@@ -117,7 +129,7 @@ fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, 
     let path = &arguments.file;
     let bytes = std::fs::read(path)
         .map_err(|error| CliError::usage(format!("cannot read {}: {error}", path.display())))?;
-    let FilledGradebook { bytes, notes } = gradebook::fill(
+    let FilledGradebook { bytes, mut notes, full_notes } = gradebook::fill(
         &bytes,
         platform,
         &gradebook,
@@ -126,13 +138,18 @@ fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, 
     )?;
 
     let out = arguments.out.clone().unwrap_or_else(|| default_output_path(path));
-    if out.canonicalize().is_ok_and(|out| path.canonicalize().is_ok_and(|path| path == out)) {
-        return Err(CliError::usage(
-            "refusing to overwrite the exported gradebook. Choose a different file with --out",
-        ));
-    }
+    ensure_not_input(&out, path, "the exported gradebook")?;
     std::fs::write(&out, bytes)
         .map_err(|error| CliError::usage(format!("cannot write {}: {error}", out.display())))?;
+
+    // Every name must be available, even if the grades folder is read-only.
+    if notes != full_notes {
+        let path = arguments.grades.grades.join(NOTES_FILE);
+        match std::fs::write(&path, full_notes.join("\n") + "\n") {
+            Ok(()) => notes.push(format!("{} has all names.", path.display())),
+            Err(_) => notes = full_notes,
+        }
+    }
     say!("{}\n\nImport {}.", notes.join("\n"), out.display());
     Ok(ExitCode::SUCCESS)
 }

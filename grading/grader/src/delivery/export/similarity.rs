@@ -5,9 +5,13 @@
 //! the tools ignore. The rest of the reference solution and earlier years' work are compared like
 //! submissions, because students can find them.
 //!
+//! A submission has the files of every version that counts for one of its parts. They are one
+//! entry, because the best matches would otherwise be those of students with themselves.
+//!
 //! The layouts follow the tools' help and documentation: JPlag and compare50 read one folder per
-//! student, Dolos one file. Moss is not offered because it does not support Rust.
+//! student, Dolos one file per language. Moss is not offered because it does not support Rust.
 
+use super::table::Table;
 use crate::delivery::cli::{SimilarityArguments, Tool};
 use crate::disk::ensure_empty;
 use crate::grades::gradebook::Gradebook;
@@ -19,22 +23,77 @@ use crate::runner::kit::Kit;
 use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
+use labs::student_files::{OWN_CORE, PYTHON_CORE};
 use starter::Handout;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
 /// The file in the grades folder that maps numbers to names.
 const NAMES_FILE: &str = "similarity.csv";
 
-/// Code to compare.
-#[derive(Clone, Debug)]
-pub struct Entry {
-    /// Its name in the export.
-    pub label: String,
-    /// Whose it is.
-    pub owner: String,
-    /// The lab files.
-    pub files: Files,
+const NAMES_TITLES: [&str; 2] = ["number", "student"];
+/// The name of the reference solution in the export.
+const REFERENCE: &str = "reference";
+
+/// A language that students write, and the tools' names for it.
+struct Language {
+    extension: &'static str,
+    comment: &'static str,
+    jplag: &'static str,
+    dolos: &'static str,
+}
+
+const LANGUAGES: [Language; 2] = [
+    Language { extension: ".rs", comment: "//", jplag: "rust", dolos: "rust" },
+    Language { extension: ".py", comment: "#", jplag: "python3", dolos: "python" },
+];
+
+/// A submission's code.
+struct Entry {
+    owner: String,
+    files: Files,
+}
+
+/// The owner of each label. Labels are never reassigned, because staff may still be reading the
+/// report of an earlier export.
+struct Names(BTreeMap<String, String>);
+
+impl Names {
+    fn load(store: &Store) -> Names {
+        let mut names =
+            BTreeMap::from([(REFERENCE.to_owned(), "the reference solution".to_owned())]);
+        let bytes = std::fs::read(store.path.join(NAMES_FILE)).unwrap_or_default();
+        if let Some(table) = Table::read(&bytes, |table| table.cell(0, 1) == NAMES_TITLES[1]) {
+            for row in (1..table.row_count()).filter(|row| !table.cell(*row, 0).is_empty()) {
+                // A spreadsheet drops the leading zeros.
+                names.insert(format!("{:0>3}", table.cell(row, 0)), table.cell(row, 1));
+            }
+        }
+        Names(names)
+    }
+
+    /// Returns the owner's label with this prefix. A new owner gets the next number.
+    fn label(&mut self, prefix: &str, owner: &str) -> String {
+        let owner = escape_formula(owner);
+        let mut number = 1;
+        loop {
+            let label = format!("{prefix}{number:03}");
+            if *self.0.entry(label.clone()).or_insert_with(|| owner.clone()) == owner {
+                return label;
+            }
+            number += 1;
+        }
+    }
+
+    fn to_csv(&self) -> anyhow::Result<Vec<u8>> {
+        let mut writer = csv::Writer::from_writer(Vec::new());
+        writer.write_record(NAMES_TITLES)?;
+        for (label, owner) in &self.0 {
+            writer.write_record([label, owner])?;
+        }
+        Ok(writer.into_inner()?)
+    }
 }
 
 /// Runs the command.
@@ -49,39 +108,45 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     summary::warn(&Gradebook::load(&store)?);
 
     let kit = Kit::discover()?;
-    let base = base_code(&store, &kit)?;
 
-    // Collect the code to compare: this class, earlier classes, and the reference solution.
-    let mut entries = submissions(&store, "")?;
-    let student_count = entries.len();
+    // Collect the code of this class and of earlier ones, by label.
+    let mut names = Names::load(&store);
+    let mut code = BTreeMap::new();
+    for Entry { owner, files } in submissions(&store)? {
+        code.insert(names.label("", &owner), files);
+    }
+    let student_count = code.len();
     for (number, path) in (1..).zip(&arguments.archive) {
         let scratch = tempfile::tempdir().context("cannot create a temporary folder")?;
-        let archive = Store::open_archived(path, scratch.path())?;
-        for mut entry in submissions(&archive, &format!("archive{number}-"))? {
-            entry.owner = format!("{} in {}", entry.owner, path.display());
-            entries.push(entry);
+        for Entry { owner, files } in submissions(&Store::open_archived(path, scratch.path())?)? {
+            let owner = format!("{owner} in {}", path.display());
+            code.insert(names.label(&format!("archive{number}-"), &owner), files);
         }
     }
-    let earlier_count = entries.len() - student_count;
-    entries.push(Entry {
-        label: "reference".to_owned(),
-        owner: "the reference solution".to_owned(),
-        files: kit.reference,
-    });
+    let earlier_count = code.len() - student_count;
+
+    // Add the base code and the reference solution, in the styles that students have used.
+    let paths: BTreeSet<String> = code.values().flat_map(Files::keys).cloned().collect();
+    let base = base_code(&store, &kit, &paths)?;
+    let mut reference = kit.reference.clone();
+    if paths.contains(PYTHON_CORE) {
+        reference.insert(PYTHON_CORE.to_owned(), kit.python_solution()?.into_bytes());
+    }
+    code.insert(REFERENCE.to_owned(), reference);
 
     // Write the code to the export, and the names to the grades folder.
-    let (tree, names) = build_export(arguments.tool, &base, &entries);
+    let tree = build_export(arguments.tool, &base, &code);
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
     files::write(&tree, folder)?;
-    store.write(&store.path.join(NAMES_FILE), names.as_bytes())?;
+    store.write(&store.path.join(NAMES_FILE), &names.to_csv()?)?;
     say!(
         "{} contains {student_count} anonymized submissions, {earlier_count} from earlier years \
          (--archive), and the reference solution. {} maps the numbers to names. Do not share \
          either.\n\n  {}",
         folder.display(),
         store.path.join(NAMES_FILE).display(),
-        command(arguments.tool, folder)
+        commands(arguments.tool, folder, &base).join("\n  ")
     );
     if arguments.tool == Tool::Jplag {
         say!(
@@ -93,83 +158,127 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the lab files that every student was given: the stubs and the released solutions.
-fn base_code(store: &Store, kit: &Kit) -> Result<Files, CliError> {
-    let released = store.released_parts(&kit.student_files)?.join(",");
-    let solved = if released.is_empty() { None } else { Some(released.as_str()) };
+/// Returns the lab files that students were given: the stubs and the released solutions. `paths`
+/// are those that they have handed in.
+fn base_code(store: &Store, kit: &Kit, paths: &BTreeSet<String>) -> Result<Files, CliError> {
+    let released = store.released_parts(&kit.student_files)?;
+    let list = released.join(",");
+    let solved = if released.is_empty() { None } else { Some(list.as_str()) };
     let mut base = starter::generate(&kit.root, &Handout { solved, ..Handout::default() })?;
     base.retain(|path, _| kit.reference.contains_key(path));
+
+    if paths.contains(OWN_CORE) {
+        let mut open = kit.starter.clone();
+        starter::open::convert(&mut open)?;
+        base.extend(open.remove_entry(OWN_CORE));
+    }
+    if paths.contains(PYTHON_CORE) {
+        let stubs = starter::python::with_stubs(&kit.python_solution()?, &released)?;
+        base.insert(PYTHON_CORE.to_owned(), stubs.into_bytes());
+    }
     Ok(base)
 }
 
-/// Returns the submissions of a class, labelled with this prefix and a number.
-fn submissions(store: &Store, prefix: &str) -> Result<Vec<Entry>, CliError> {
-    let rows = Gradebook::load(store)?.rows;
-    let mut submissions = Vec::new();
-    for student in store.students()? {
-        // Compare the files that earned the points, which may be those of an earlier attempt.
-        let counted = rows.iter().map(|row| &row.student).find(|graded| graded.id == student.id);
-        let files = store.load_graded_files(counted.unwrap_or(&student))?;
-        if !files.is_empty() {
-            submissions.push((student.id, files));
+/// The hashes of the versions that count for each part. The members of a team can have different
+/// deadlines, and so different versions.
+type Versions = BTreeMap<String, BTreeSet<String>>;
+
+/// Returns the submissions of a class in the order of their hashes, which reveals no names.
+fn submissions(store: &Store) -> Result<Vec<Entry>, CliError> {
+    let mut counted: BTreeMap<String, Versions> = BTreeMap::new();
+    for row in Gradebook::load(store)?.rows {
+        for (part, result) in row.student.parts {
+            let id = row.member.submission_for(&part).unwrap_or(&row.member.id);
+            counted.entry(id.clone()).or_default().entry(part).or_default().insert(result.files);
         }
     }
 
-    // Number them in the order of their hashes, which reveals nothing about the names.
-    submissions.sort_by_cached_key(|(_, files)| hash(files));
-    let mut entries = Vec::new();
-    for (number, (owner, files)) in (1..).zip(submissions) {
-        entries.push(Entry { label: format!("{prefix}{number:03}"), owner, files });
+    // Work that counts for nobody, such as that of a student who has left, may have been copied.
+    for student in store.students()? {
+        let versions = counted.entry(student.id).or_default();
+        for (part, result) in student.parts {
+            versions.entry(part).or_insert(BTreeSet::from([result.files]));
+        }
     }
+
+    let mut entries = Vec::new();
+    for (owner, versions) in counted {
+        entries.push(Entry { owner, files: combine(store, &versions)? });
+    }
+    entries.retain(|entry| !entry.files.is_empty());
+    entries.sort_by_cached_key(|entry| hash(&entry.files));
     Ok(entries)
 }
 
-/// Returns the files for the tool, and the table that maps numbers to names.
-pub fn build_export(tool: Tool, base: &Files, entries: &[Entry]) -> (Files, String) {
+/// Returns each distinct file of these versions once. A file that differs from the last part's is
+/// in a folder that is named after its own part.
+fn combine(store: &Store, versions: &Versions) -> Result<Files, CliError> {
+    let mut files = Files::new();
+    let mut seen = BTreeSet::new();
+    for (part, hashes) in versions.iter().rev() {
+        for hash in hashes {
+            for (mut path, bytes) in store.load_files(hash)? {
+                if !seen.insert((path.clone(), bytes.clone())) {
+                    continue;
+                }
+                if files.contains_key(&path) {
+                    path = format!("{part}-{hash:.8}/{path}");
+                }
+                files.insert(path, bytes);
+            }
+        }
+    }
+    Ok(files)
+}
+
+/// Returns the files for the tool. `code` has each author's, by label.
+fn build_export(tool: Tool, base: &Files, code: &BTreeMap<String, Files>) -> Files {
     let mut tree = Files::new();
-    let mut names = "number,student\n".to_owned();
     add_code(&mut tree, tool, "base", base);
-    for Entry { label, owner, files } in entries {
+    for (label, files) in code {
         add_code(&mut tree, tool, &format!("submissions/{label}"), files);
-        names.push_str(&format!(
-            "{label},{}\n",
-            escape_formula(owner).replace([',', '"', '\n'], " ")
-        ));
     }
-    (tree, names)
+    tree
 }
 
-/// Adds one author's files to the export: as a folder, or joined into one file for Dolos.
+/// Adds one author's files to the export: as a folder, or joined by language for Dolos.
 fn add_code(tree: &mut Files, tool: Tool, name: &str, files: &Files) {
-    match tool {
-        Tool::Jplag | Tool::Compare50 => {
-            for (path, bytes) in files {
-                tree.insert(format!("{name}/{path}"), bytes.clone());
-            }
+    for (path, bytes) in files {
+        if tool != Tool::Dolos {
+            tree.insert(format!("{name}/{path}"), bytes.clone());
+            continue;
         }
-        Tool::Dolos => {
-            let mut joined = Vec::new();
-            for (path, bytes) in files {
-                joined.extend(format!("// {path}\n").bytes());
-                joined.extend(bytes);
-                joined.push(b'\n');
-            }
-            tree.insert(format!("{name}.rs"), joined);
-        }
+        let language = LANGUAGES.iter().find(|language| path.ends_with(language.extension));
+        let Language { extension, comment, .. } = language.unwrap_or(&LANGUAGES[0]);
+        let joined = tree.entry(format!("{name}{extension}")).or_default();
+        joined.extend(format!("{comment} {path}\n").bytes());
+        joined.extend(bytes);
+        joined.push(b'\n');
     }
 }
 
-/// Returns the command to run next.
-fn command(tool: Tool, folder: &Path) -> String {
+/// Returns the commands to run next, for the languages of the base code.
+fn commands(tool: Tool, folder: &Path, base: &Files) -> Vec<String> {
     let folder = folder.to_string_lossy();
     let folder = scenario::shell_word(&folder);
-    match tool {
-        Tool::Jplag => {
-            format!("java -jar jplag.jar -l rust -bc {folder}/base {folder}/submissions")
+    let mut commands = Vec::new();
+    for Language { extension, jplag, dolos, .. } in LANGUAGES {
+        if !base.keys().any(|path| path.ends_with(extension)) {
+            continue;
         }
-        Tool::Dolos => format!("dolos run -l rust -i {folder}/base.rs {folder}/submissions/*.rs"),
-        Tool::Compare50 => {
-            format!("compare50 {folder}/submissions/* -d {folder}/base/* -o {folder}/report")
-        }
+        commands.push(match tool {
+            Tool::Jplag => {
+                format!("java -jar jplag.jar -l {jplag} -bc {folder}/base {folder}/submissions")
+            }
+            Tool::Dolos => format!(
+                "dolos run -l {dolos} -i {folder}/base{extension} {folder}/submissions/*{extension}"
+            ),
+            Tool::Compare50 => {
+                format!("compare50 {folder}/submissions/* -d {folder}/base/* -o {folder}/report")
+            }
+        });
     }
+    // compare50 reads all languages at once.
+    commands.dedup();
+    commands
 }

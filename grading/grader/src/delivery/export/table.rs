@@ -4,6 +4,7 @@
 //! The parser records where each cell is, and the text around it is kept. The `csv` crate reads and
 //! writes cells, but does not report their positions.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -19,21 +20,8 @@ enum Encoding {
     Bytes,
 }
 
-/// A row: its line number, and the positions of its cells in the text, including quotes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Line {
-    number: u64,
-    cells: Vec<Range<usize>>,
-}
-
-/// New contents for a cell.
-#[derive(Clone, Debug)]
-struct Edit {
-    /// The position of the cell in the original text.
-    range: Range<usize>,
-    /// The replacement, including any quotes.
-    text: String,
-}
+/// The positions of a row's cells in the text, including quotes. A row has at least one cell.
+type Cells = Vec<Range<usize>>;
 
 /// A parsed table.
 #[derive(Clone, Debug)]
@@ -41,30 +29,48 @@ pub struct Table {
     encoding: Encoding,
     text: String,
     delimiter: char,
-    rows: Vec<Line>,
-    /// The edits, by the position at which their cells start. `text` itself never changes.
-    changes: BTreeMap<usize, Edit>,
+    rows: Vec<Cells>,
+    /// The new contents of cells, by row and then column. `text` itself never changes.
+    changes: BTreeMap<usize, BTreeMap<usize, String>>,
 }
 
 impl Table {
-    /// Parses a file with the first common delimiter for which `is_valid` accepts the result.
+    /// Parses a file with a common delimiter for which `is_valid` accepts the result. Of several,
+    /// the one that gives the most cells wins.
     pub fn read(bytes: &[u8], is_valid: impl Fn(&Table) -> bool) -> Option<Table> {
         let (encoding, text) = decode(bytes);
         let parse_with = |delimiter| {
             let rows = split(&text, delimiter);
             Table { encoding, text: text.clone(), delimiter, rows, changes: BTreeMap::new() }
         };
-        [',', ';', '\t', '|'].into_iter().map(parse_with).find(is_valid)
+        let tables = [',', ';', '\t', '|', ':'].into_iter().map(parse_with).filter(is_valid);
+        tables.min_by_key(|table| Reverse(table.rows.iter().map(Vec::len).sum::<usize>()))
     }
 
     /// Returns the text with the edits applied.
-    pub fn text(&self) -> String {
+    fn text(&self) -> String {
         let mut text = String::with_capacity(self.text.len());
         let mut position = 0;
-        for edit in self.changes.values() {
-            text.push_str(&self.text[position..edit.range.start]);
-            text.push_str(&edit.text);
-            position = edit.range.end;
+        for (row, changes) in &self.changes {
+            let cells = &self.rows[*row];
+            let mut last_column = cells.len() - 1;
+            let row_end = cells[last_column].end;
+            for (column, new) in changes {
+                let range = cells.get(*column).cloned().unwrap_or(row_end..row_end);
+                text.push_str(&self.text[position..range.start]);
+                position = range.end;
+
+                // Spreadsheets can omit the empty cells at the end of a row.
+                while last_column < *column {
+                    text.push(self.delimiter);
+                    last_column += 1;
+                }
+                if self.text[range].starts_with('"') || new.contains([self.delimiter, '"', '\n']) {
+                    text.push_str(&format!("\"{}\"", new.replace('"', "\"\"")));
+                } else {
+                    text.push_str(new);
+                }
+            }
         }
         text + &self.text[position..]
     }
@@ -76,12 +82,12 @@ impl Table {
 
     /// Returns the cells of a row.
     pub fn row(&self, row: usize) -> Vec<String> {
-        (0..self.rows[row].cells.len()).map(|column| self.cell(row, column)).collect()
+        (0..self.rows[row].len()).map(|column| self.cell(row, column)).collect()
     }
 
-    /// Returns the contents of a cell without quotes; empty if there is no such cell.
+    /// Returns the original contents of a cell without quotes; empty if there is no such cell.
     pub fn cell(&self, row: usize, column: usize) -> String {
-        let Some(range) = self.rows.get(row).and_then(|row| row.cells.get(column)) else {
+        let Some(range) = self.rows.get(row).and_then(|row| row.get(column)) else {
             return String::new();
         };
         let cell = self.text[range.clone()].trim_start_matches('\u{feff}');
@@ -91,30 +97,20 @@ impl Table {
         }
     }
 
-    /// Returns the row that contains this line.
-    pub fn row_of_line(&self, line: u64) -> Option<usize> {
-        // Other parsers may count a preceding empty line as part of the row.
-        self.rows
-            .iter()
-            .position(|row| row.number >= line && row.cells.iter().any(|cell| !cell.is_empty()))
-    }
-
-    /// Replaces the contents of a cell. Does nothing if the row is too short.
+    /// Replaces the contents of a cell in an existing row, which is extended if it is too short.
     pub fn set(&mut self, row: usize, column: usize, new: &str) {
-        if let Some(range) = self.rows.get(row).and_then(|row| row.cells.get(column)) {
-            let was_quoted = self.text[range.clone()].starts_with('"');
-            let quote =
-                if was_quoted || new.contains([self.delimiter, '"', '\n']) { "\"" } else { "" };
-            let text = format!("{quote}{}{quote}", new.replace('"', "\"\""));
-            self.changes.insert(range.start, Edit { range: range.clone(), text });
-        }
+        self.changes.entry(row).or_default().insert(column, new.to_owned());
     }
 
-    /// Returns whether the numbers in the file use decimal commas.
-    pub fn has_decimal_commas(&self) -> bool {
-        let cells: Vec<String> = (0..self.row_count()).flat_map(|row| self.row(row)).collect();
-        cells.iter().any(|cell| is_decimal(cell, ','))
-            && !cells.iter().any(|cell| is_decimal(cell, '.'))
+    /// Returns the decimal separator of the numbers in these columns, if any has one.
+    pub fn decimal_separator(&self, columns: &[usize]) -> Option<&'static str> {
+        let mut cells = Vec::new();
+        for column in columns {
+            cells.extend((0..self.row_count()).map(|row| self.cell(row, *column)));
+        }
+        [".", ","]
+            .into_iter()
+            .find(|separator| cells.iter().any(|cell| is_decimal(cell, separator)))
     }
 
     /// Returns the encoded file with the edits applied.
@@ -130,7 +126,7 @@ impl Table {
 }
 
 /// Returns whether a cell is a number with this decimal separator.
-fn is_decimal(cell: &str, separator: char) -> bool {
+fn is_decimal(cell: &str, separator: &str) -> bool {
     let Some((integer, fraction)) = cell.split_once(separator) else { return false };
     [integer, fraction]
         .iter()
@@ -165,21 +161,17 @@ fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Option<String> {
 }
 
 /// Returns the positions of the cells of each row.
-fn split(text: &str, delimiter: char) -> Vec<Line> {
+fn split(text: &str, delimiter: char) -> Vec<Cells> {
     let mut rows = Vec::new();
-    let mut row = Line { number: 1, cells: Vec::new() };
-    let mut line_number = 1;
+    let mut row = Cells::new();
     let mut cell_start = 0;
     let mut is_quoted = false;
 
     let mut chars = text.char_indices();
     while let Some((offset, ch)) = chars.next() {
-        // Count the lines, also inside quotes. `\r\n` is a single line break.
+        // `\r\n` is a single line break.
         let is_line_break = ch == '\n' || ch == '\r';
         let mut end = offset + ch.len_utf8();
-        if is_line_break {
-            line_number += 1;
-        }
         if text[offset..].starts_with("\r\n") {
             chars.next();
             end += 1;
@@ -191,18 +183,17 @@ fn split(text: &str, delimiter: char) -> Vec<Line> {
         } else if ch == '"' {
             is_quoted = opens_quote(&text[cell_start..offset]);
         } else if ch == delimiter || is_line_break {
-            row.cells.push(cell_start..offset);
+            row.push(cell_start..offset);
             cell_start = end;
             if is_line_break {
-                rows.push(row);
-                row = Line { number: line_number, cells: Vec::new() };
+                rows.push(std::mem::take(&mut row));
             }
         }
     }
 
     // The last row may have no line break.
-    if cell_start < text.len() || !row.cells.is_empty() {
-        row.cells.push(cell_start..text.len());
+    if cell_start < text.len() || !row.is_empty() {
+        row.push(cell_start..text.len());
         rows.push(row);
     }
     rows

@@ -18,7 +18,6 @@ use crate::runner::seeds::{self, ImportOutcome, SeedsByPart};
 use anyhow::Context;
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
-use std::path::Path;
 use std::process::ExitCode;
 
 /// Each machine's record of the class, used to check that the merge loses no submission.
@@ -38,6 +37,16 @@ pub fn import_seeds(
     store: &Store,
     is_final: bool,
 ) -> Result<(), CliError> {
+    import_into(arguments, store, store, is_final)
+}
+
+/// Imports the seeds for `store` into `destination`, which is that folder or a copy of its seeds.
+fn import_into(
+    arguments: &MachinesArguments,
+    store: &Store,
+    destination: &Store,
+    is_final: bool,
+) -> Result<(), CliError> {
     let local_path = store.path.join(seeds::FILE);
     let Some(shared_path) = &arguments.seeds else {
         if is_final && arguments.shard.is_some() && !local_path.is_file() {
@@ -48,7 +57,7 @@ pub fn import_seeds(
         }
         return Ok(());
     };
-    let outcome = seeds::import(store, shared_path)?;
+    let outcome = seeds::import(destination, shared_path)?;
     if outcome == ImportOutcome::Conflict {
         return Err(CliError::usage(format!(
             "the secret seeds in {} differ from those in {}. Choose a new grades folder with --out",
@@ -76,9 +85,9 @@ pub fn check_seeds(
         std::fs::copy(&local_path, temp_dir.path().join(seeds::FILE))
             .with_context(|| format!("cannot read {}", local_path.display()))?;
         // Fail if the file is damaged.
-        seeds::published(&destination)?;
+        seeds::published(store)?;
     }
-    import_seeds(arguments, &destination, is_final)
+    import_into(arguments, store, &destination, is_final)
 }
 
 /// Returns the submissions that this machine grades. Without `--shard`, that is all of them.
@@ -118,11 +127,7 @@ pub fn seeds(arguments: &SeedsArguments) -> Result<ExitCode, CliError> {
     std::fs::copy(folder.path().join(seeds::FILE), path).map_err(write_error)?;
     say!(
         "Secret seeds written to {0}. Use them with `cargo grade run CLASS --final --seeds {0}`.",
-        shell_quote(path)
+        scenario::shell_word(&path.to_string_lossy())
     );
     Ok(ExitCode::SUCCESS)
-}
-
-fn shell_quote(path: &Path) -> String {
-    scenario::shell_word(&path.to_string_lossy()).to_string()
 }

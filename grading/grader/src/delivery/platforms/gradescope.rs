@@ -10,10 +10,10 @@
 //! otherwise look like a final grade. The instructor sees the hidden test, which says what to do.
 //! Entering a zero or omitting the test would cost students points through no fault of their own.
 
-use super::{MAX_OUTPUT_CHARS, NOT_GRADED_MESSAGE, corrections, policy_lines};
+use super::{NOT_GRADED_MESSAGE, corrections, output, remarks};
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Status, TestResult, format_points};
-use crate::text::{sanitize, truncate};
+use crate::text::sanitize;
 
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -54,7 +54,8 @@ struct Case {
 /// Returns the results for this row. Students do not see the `hidden` tests. `seconds` is the
 /// grading time, if known.
 pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>) -> Results {
-    let mut tests: Vec<Case> = row.student.results().map(|result| case(result, hidden)).collect();
+    let mut tests: Vec<Case> =
+        row.student.results().map(|result| case(row, result, hidden)).collect();
     let mut lines = Vec::new();
 
     // Hide the total while points are pending.
@@ -68,14 +69,7 @@ pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>
         ));
         tests.push(incomplete_marker(&format!("{} points are pending.", format_points(ungraded))));
     }
-
-    // Add the notes on the submission, and explain deductions, penalties and adjustments.
-    let mut notes: Vec<&String> = row.student.parts.values().flat_map(|part| &part.notes).collect();
-    notes.sort();
-    notes.dedup();
-    lines.extend(notes.into_iter().cloned());
-    lines.extend(row.student.score_messages(hidden));
-    lines.extend(policy_lines(row, hidden));
+    lines.extend(remarks(row, hidden));
 
     // State the total if the tests do not add up to it, and list what makes the difference.
     let total = row.total().points;
@@ -125,16 +119,15 @@ fn build_results(output: &str, seconds: Option<u64>, tests: Vec<Case>) -> Result
     }
 }
 
-fn case(result: &TestResult, hidden: &BTreeSet<String>) -> Case {
+fn case(row: &Row, result: &TestResult, hidden: &BTreeSet<String>) -> Case {
     let visibility = if hidden.contains(&result.test) { Some("hidden") } else { None };
     let reason = result.reason.as_deref().unwrap_or_default();
-    let output = result.report.as_deref().unwrap_or(reason);
     let case_with_score = |status| Case {
         name: result.test.clone(),
         score: Some(result.score()),
         max_score: Some(result.worth),
         status: Some(status),
-        output: truncate(output, MAX_OUTPUT_CHARS),
+        output: output(row, result),
         visibility,
     };
     match result.status {

@@ -7,13 +7,15 @@ pub(super) mod gradescope;
 pub(super) mod other_formats;
 
 use crate::grades::gradebook::Row;
-use crate::grades::record::TestResult;
-use crate::text::single_line;
+use crate::grades::record::{Status, TestResult};
+use crate::text::{single_line, truncate};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 
-/// The maximum number of characters of output per test. Some platforms reject files of a megabyte.
+/// The maximum number of characters of output per test.
 const MAX_OUTPUT_CHARS: usize = 6_000;
+/// The same for all tests together. Some platforms reject files of a megabyte.
+const MAX_TOTAL_OUTPUT_CHARS: usize = 200_000;
 /// The text that students see until the grades are published.
 const UNPUBLISHED_REASON: &str = "The reason is shown once grades are published.";
 /// The text that students see if nothing could be graded.
@@ -71,14 +73,26 @@ pub fn render(format: Format, row: &Row, hidden: &BTreeSet<String>) -> Result<St
     }
 }
 
-/// Explains late penalties and adjustments to the student. If there are hidden tests, the size of
-/// each penalty is left out, because it could reveal their results.
-fn policy_lines(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
+/// Says why a test did not pass, within its share of the output.
+fn output(row: &Row, result: &TestResult) -> String {
+    let problems = row.student.results().filter(|other| other.status != Status::Passed).count();
+    let max_chars = MAX_OUTPUT_CHARS.min(MAX_TOTAL_OUTPUT_CHARS / problems.max(1));
+    truncate(result.report.as_deref().or(result.reason.as_deref()).unwrap_or_default(), max_chars)
+}
+
+/// Returns the notes on the submission, and explains deductions, penalties and adjustments. If there
+/// are hidden tests, the size of each penalty is left out, because it could reveal their results.
+fn remarks(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
     let mut visible_row = row.clone();
     if !hidden.is_empty() {
         visible_row.late.clear();
     }
-    visible_row.policy_remarks().iter().map(|remark| single_line(remark)).collect()
+    let notes = BTreeSet::from_iter(row.student.parts.values().flat_map(|part| part.notes.clone()));
+
+    let mut remarks = Vec::from_iter(notes);
+    remarks.extend(row.student.score_messages(hidden));
+    remarks.extend(visible_row.policy_remarks());
+    remarks.iter().map(|remark| single_line(remark)).collect()
 }
 
 /// A line of a platform's list of tests that is not a test.

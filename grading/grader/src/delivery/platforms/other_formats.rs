@@ -1,32 +1,28 @@
 //! The simpler export formats: PrairieLearn, Autolab, Classroom 50 and CodeGrade.
+//!
+//! These platforms cannot hide a test, so the hidden tests share one line. It reveals only what the
+//! score does.
 
-use super::{Correction, MAX_OUTPUT_CHARS, corrections, policy_lines, round};
+use super::{Correction, corrections, output, remarks, round};
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Points, Status, TestResult, format_points, labs};
-use crate::text::{sanitize, truncate};
+use crate::text::sanitize;
 use jiff::Timestamp;
 use labs::error::CliError;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The placeholder that students see instead of a hidden test's name.
-const HIDDEN_TEST_NAME: &str = "a hidden test";
+/// The name of the line that stands for all hidden tests.
+const HIDDEN_TESTS: &str = "Hidden tests";
 
-/// What a student is allowed to see about a test.
-struct VisibleTest {
-    name: String,
-    /// Why it did not pass.
-    output: String,
+/// Returns the results that a student may see.
+fn visible<'a>(row: &'a Row, hidden: &BTreeSet<String>) -> Vec<&'a TestResult> {
+    row.student.results().filter(|result| !hidden.contains(&result.test)).collect()
 }
 
-impl VisibleTest {
-    fn new(result: &TestResult, hidden: &BTreeSet<String>) -> VisibleTest {
-        if hidden.contains(&result.test) {
-            return VisibleTest { name: HIDDEN_TEST_NAME.to_owned(), output: String::new() };
-        }
-        let reason = result.report.as_deref().or(result.reason.as_deref()).unwrap_or_default();
-        VisibleTest { name: result.test.clone(), output: truncate(reason, MAX_OUTPUT_CHARS) }
-    }
+/// Returns the other results.
+fn concealed<'a>(row: &'a Row, hidden: &BTreeSet<String>) -> Vec<&'a TestResult> {
+    row.student.results().filter(|result| hidden.contains(&result.test)).collect()
 }
 
 /// Returns `results.json`. A submission with `gradable: false` neither gains nor loses points and
@@ -34,20 +30,24 @@ impl VisibleTest {
 pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
     let Points { points: total, ungraded, max } = row.total();
     if ungraded > 0.0 || max == 0.0 {
-        let reason = match row.student.results().find(|test| test.status == Status::NotGraded) {
-            Some(result) => VisibleTest::new(result, hidden).output,
-            None => String::new(),
-        };
-        return prairielearn_ungraded(&reason);
+        let first = visible(row, hidden).into_iter().find(|test| test.status == Status::NotGraded);
+        return prairielearn_ungraded(&first.map(|test| output(row, test)).unwrap_or_default());
     }
 
     let mut tests = Vec::new();
-    for result in row.student.results() {
-        let VisibleTest { name, output } = VisibleTest::new(result, hidden);
-        let points = result.score();
-        tests.push(
-            json!({ "name": name, "points": points, "max_points": result.worth, "output": output }),
-        );
+    for result in visible(row, hidden) {
+        tests.push(json!({
+            "name": result.test,
+            "points": result.score(),
+            "max_points": result.worth,
+            "output": output(row, result),
+        }));
+    }
+    let others = concealed(row, hidden);
+    if !others.is_empty() {
+        let points = round(others.iter().map(|result| result.score()).sum());
+        let max = round(others.iter().map(|result| result.worth).sum());
+        tests.push(json!({ "name": HIDDEN_TESTS, "points": points, "max_points": max }));
     }
     for Correction { name, points, .. } in corrections(row, hidden) {
         tests.push(json!({ "name": name, "points": points, "max_points": 0.0 }));
@@ -55,7 +55,7 @@ pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
 
     let score = (total / max).clamp(0.0, 1.0);
     let mut output = json!({ "gradable": true, "score": score, "tests": tests });
-    let remarks = [row.student.score_messages(hidden), policy_lines(row, hidden)].concat();
+    let remarks = remarks(row, hidden);
     if !remarks.is_empty() {
         output["message"] = json!(remarks.join("\n"));
     }
@@ -91,16 +91,18 @@ pub(crate) fn autolab_ungraded<'a>(parts: impl Iterator<Item = &'a String>) -> S
 /// Returns the tests that did not pass and the remarks on the points, as text for the student.
 pub(crate) fn feedback(row: &Row, hidden: &BTreeSet<String>) -> String {
     let mut out = String::new();
-    for result in row.student.results().filter(|result| result.status != Status::Passed) {
-        let VisibleTest { name, output } = VisibleTest::new(result, hidden);
+    for result in visible(row, hidden).into_iter().filter(|result| result.status != Status::Passed)
+    {
         let status_label = if result.status == Status::Failed { "failed" } else { "not graded" };
-        out.push_str(&format!("{name}: {status_label}\n"));
-        for line in output.lines() {
+        out.push_str(&format!("{}: {status_label}\n", result.test));
+        for line in output(row, result).lines() {
             out.push_str(&format!("  {line}\n"));
         }
     }
-    let remarks = [row.student.score_messages(hidden), policy_lines(row, hidden)].concat();
-    for message in &remarks {
+    if !concealed(row, hidden).is_empty() {
+        out.push_str("Hidden tests count too, but their results are not shown.\n");
+    }
+    for message in remarks(row, hidden) {
         out.push_str(&format!("{message}\n"));
     }
     out
@@ -150,6 +152,8 @@ fn spread_difference(total: f64, mut parts: Vec<&mut Points>) {
 
 /// Converts points for Classroom 50, which accepts neither fractions nor negative numbers.
 fn to_whole_points(points: f64) -> Result<u64, CliError> {
+    // Rescaled points can miss a whole number by a rounding error.
+    let points = round(points);
     if points.fract() == 0.0 && points >= 0.0 {
         return Ok(points as u64);
     }
@@ -179,27 +183,6 @@ pub(super) fn classroom50(
         );
     }
 
-    // Scores cannot be negative, so whatever lowers the total comes off the last passed tests.
-    let mut tests = Vec::new();
-    let mut left_in_total = score;
-    for (name, part) in &row.student.parts {
-        let mut left_in_part = row.student.points(name).points.ceil();
-        for result in &part.results {
-            let earned = result.score().max(0.0);
-            let awarded = earned.min(left_in_part).min(left_in_total);
-            left_in_part -= awarded;
-            left_in_total -= awarded;
-            let note =
-                if awarded < earned { " (lowered by a deduction, cap or penalty)" } else { "" };
-            tests.push(json!({
-                "test-name": VisibleTest::new(result, hidden).name + note,
-                "passed": result.status == Status::Passed,
-                "max-score": to_whole_points(result.worth)?,
-                "score": to_whole_points(awarded)?,
-            }));
-        }
-    }
-
     let value_of = |name: &str| env_var(name).unwrap_or_default();
     Ok(json!({
         "schema": "classroom50/result/v1",
@@ -214,8 +197,56 @@ pub(super) fn classroom50(
         "datetime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
         "score": to_whole_points(score)?,
         "max-score": to_whole_points(total.max)?,
-        "tests": tests,
+        "tests": classroom50_tests(row, hidden, score)?,
     }))
+}
+
+/// Returns lines that add up to the `score`. Scores cannot be negative, so whatever lowers the total
+/// comes off the last passed tests.
+fn classroom50_tests(
+    row: &Row,
+    hidden: &BTreeSet<String>,
+    score: f64,
+) -> Result<Vec<Value>, CliError> {
+    let line = |name: &str, is_passed: bool, points: f64, max: f64| -> Result<Value, CliError> {
+        Ok(json!({
+            "test-name": name,
+            "passed": is_passed,
+            "max-score": to_whole_points(max)?,
+            "score": to_whole_points(points)?,
+        }))
+    };
+
+    let mut tests = Vec::new();
+    let mut hidden_points = 0.0;
+    let mut left_in_total = score;
+    for (name, part) in &row.student.parts {
+        let mut left_in_part = round(row.student.points(name).points).ceil();
+        for result in &part.results {
+            let earned = round(result.score()).max(0.0);
+            let awarded = earned.min(left_in_part).min(left_in_total);
+            left_in_part -= awarded;
+            left_in_total -= awarded;
+            if hidden.contains(&result.test) {
+                hidden_points += awarded;
+                continue;
+            }
+            let note =
+                if awarded < earned { " (lowered by a deduction, cap or penalty)" } else { "" };
+            let name = format!("{}{note}", result.test);
+            tests.push(line(&name, result.status == Status::Passed, awarded, result.worth)?);
+        }
+    }
+
+    let others = concealed(row, hidden);
+    if !others.is_empty() {
+        let max = round(others.iter().map(|result| result.worth).sum());
+        tests.push(line(HIDDEN_TESTS, hidden_points == max, hidden_points, max)?);
+    }
+    if left_in_total > 0.0 {
+        tests.push(line("Adjustments", true, left_in_total, left_in_total)?);
+    }
+    Ok(tests)
 }
 
 /// Returns the line that CodeGrade reads from file descriptor 3 of a Custom Test.
@@ -235,10 +266,9 @@ fn fully_graded_total(row: &Row) -> Result<Points, CliError> {
     };
     Err(CliError::failed(format!(
         "{} for {} could not be graded, and this platform would count it as failed, so nothing was \
-         written: {} Regrade it with `cargo grade rerun {}`",
+         written. To see why, run `cargo grade show {} {0}`",
         ungraded.test,
         row.member.id,
-        sanitize(ungraded.reason.as_deref().unwrap_or_default()),
-        row.member.id
+        scenario::shell_word(&row.member.id)
     )))
 }
