@@ -9,6 +9,7 @@ use crate::commands::diff;
 use crate::commands::dry_run;
 use crate::commands::regrade::{self, Regrade};
 use crate::delivery::machines;
+use crate::grades::choices::Choices;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::ledger::Ledger;
 use crate::grades::lock::Lock;
@@ -87,6 +88,7 @@ pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliE
             &run.kit.student_files,
             &run.rubric,
             &run.parts,
+            &Choices::load(&run.store)?,
         );
     } else {
         run.execute()?;

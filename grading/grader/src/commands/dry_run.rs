@@ -1,6 +1,7 @@
 //! `cargo grade run --dry-run`: lists who submitted what and when, without building or grading
 //! anything.
 
+use crate::grades::choices::{Choice, Choices};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::member::{Member, Timing, with_unlisted};
 use crate::grades::record::lab;
@@ -22,6 +23,7 @@ pub fn print(
     student_files: &StudentFiles,
     rubric: &Rubric,
     parts: &[String],
+    choices: &Choices,
 ) {
     say!("{}", table(contents, matches, student_files, rubric, parts).trim_end());
     for rule in &describe_rules(rubric) {
@@ -30,23 +32,41 @@ pub fn print(
     for line in &matches.details {
         say!("{}", one_line(line));
     }
+    for note in notes(contents, matches, rubric, parts, choices) {
+        note!("{note}");
+    }
+}
 
-    // Build a gradebook without results, for its notes about times and flags.
+/// Returns the notes about times, and about the flags that staff have not decided yet.
+pub fn notes(
+    contents: &ClassContents,
+    matches: &MatchedClass,
+    rubric: &Rubric,
+    parts: &[String],
+    choices: &Choices,
+) -> Vec<String> {
+    // A gradebook has these notes even without results.
     let mut rows = Vec::new();
     for student in with_unlisted(matches, &contents.submissions) {
         let Some(submission) = submission_of(&student, contents) else { continue };
         let mut member = Member { id: student.person.id.clone(), ..Member::default() };
         for part in parts.iter().filter(|part| counts_for(&student.person, part)) {
             member.record_submission(part, &student.person, submission, rubric);
+            let Some(flags) = member.flags.get_mut(part) else { continue };
+            match choices.get(&submission.id, part) {
+                Some(Choice::Version(_)) => flags.clear(),
+                Some(Choice::Dismissed(dismissed)) => {
+                    flags.retain(|flag| !dismissed.contains(flag))
+                }
+                None => {}
+            }
         }
         member.localize_flags(rubric);
         rows.push(Row { member, ..Row::default() });
     }
 
     let gradebook = Gradebook { rows, rubric: rubric.clone(), ..Gradebook::default() };
-    for note in [gradebook.time_notes(), gradebook.flag_notes()].concat() {
-        note!("{note}");
-    }
+    [gradebook.time_notes(), gradebook.flag_notes()].concat()
 }
 
 /// Returns one line for each student, and one for each submission that matches no student. It says

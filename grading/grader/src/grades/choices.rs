@@ -75,7 +75,7 @@ impl Choices {
         Ok(())
     }
 
-    fn get(&self, submission: &str, part: &str) -> Option<&Choice> {
+    pub(crate) fn get(&self, submission: &str, part: &str) -> Option<&Choice> {
         self.0.get(submission)?.get(part)
     }
 

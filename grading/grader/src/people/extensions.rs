@@ -182,10 +182,11 @@ impl Column {
     fn describe(&self, rubric: &Rubric) -> String {
         let Column { title, scope, .. } = self;
         let labs = if scope.is_empty() { "every lab" } else { scope };
+        let zone = rubric.zone.as_deref().unwrap_or("this machine's time zone");
         let description = match self.meaning {
             Meaning::Days => format!("an extension for {labs}, in days"),
             Meaning::Hours => format!("an extension for {labs}, in hours"),
-            Meaning::Date => format!("an extended deadline for {labs}"),
+            Meaning::Date => format!("an extended deadline for {labs}, in {zone}"),
             Meaning::Budget => "each student's own number of late days for the term".to_owned(),
             Meaning::ExtraBudget => "late days in addition to the course's".to_owned(),
         };

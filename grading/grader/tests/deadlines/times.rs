@@ -4,7 +4,8 @@ use super::{PARTS, berlin_time, class_list, rubric};
 use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, student_file_list};
 use crate::support::error_message;
 use grader::commands::dry_run;
-use grader::intake::{TimeSource, extract};
+use grader::grades::choices::{Choice, Choices};
+use grader::intake::{Concern, Flag, TimeSource, extract};
 use grader::people::{self, Times};
 
 const MOODLE: [(&str, &[u8]); 2] = [
@@ -107,4 +108,22 @@ fn the_dry_run_shows_times_deadlines_and_late_days() {
     let expected = "2026-10-04 12:00 CEST by list of times): 1 file; lab2 due 2026-10-02 23:59 \
                     CEST (extended): 2 days late; lab3 due 2026-10-15 23:59 CEST: on time";
     assert!(lines[0].ends_with(expected) && lines[1].ends_with("no time known"), "{table}");
+}
+
+#[test]
+fn the_dry_run_asks_only_what_is_undecided() {
+    let flag = |message: &str| Flag { message: message.to_owned(), concern: Concern::Version };
+    let mut contents = Fixture::with_files(&[("ana/election.rs", CODE)]).find();
+    contents.submissions[0].flags = vec![flag("Shallow clone."), flag("Newer branch.")];
+    let (_folder, store) = crate::grades::store(&[]);
+    Choices::add(&store, "ana", "lab2a", Choice::Dismissed(vec![flag("Shallow clone.")]))
+        .expect("the folder is writable");
+
+    let choices = Choices::load(&store).expect("they are readable");
+    let matches = people::link(None, &contents.submissions);
+    for (part, is_asked) in [("lab2a", false), ("lab2b", true)] {
+        let notes = dry_run::notes(&contents, &matches, &rubric(""), &[part.to_owned()], &choices);
+        assert_note(&notes, "Newer branch.");
+        assert_eq!(notes.concat().contains("Shallow clone."), is_asked, "{notes:?}");
+    }
 }

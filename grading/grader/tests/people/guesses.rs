@@ -88,6 +88,7 @@ fn every_guess_about_a_class_list_has_a_note() {
         ("name\nWei\n\nWei", "Wei", "wei", "is repeated in line 4 (`Wei`)"),
         ("id\nsum\nb\ncount", "sum", "sum -", "no student in line 4 (`count`)"),
         ("id,extra days\na,\n,2", "a", "a", "no student in line 3"),
+        ("id,due\na,2026-10-03 9:00", "a", "a", "in this machine's time zone"),
         ("id,role\na,\nb,Manager", "a", "a", "`Manager` in line 3 (`b`)"),
         ("id,due\na,10/3/2026\nb,10/13/2026", "a", "a -", "with the month first"),
     ] {
