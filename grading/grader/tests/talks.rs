@@ -12,6 +12,7 @@ use grader::grades::record::Status::{self, Failed, NotGraded, Passed};
 use grader::grades::record::{PartResult, Student};
 use grader::grades::store::Store;
 use labs::files::Files;
+use labs::graded::compile::{Build, CompileError};
 use labs::student_files::{OWN_CORE, PYTHON_CORE};
 use std::path::Path;
 
@@ -89,6 +90,28 @@ fn the_quiz_builds_only_what_the_grader_would() {
         let (_folder, store) = store(&[]);
         save(&store, "ana", "lab2a", version(&store, status, &texts));
         assert_eq!(code(&store, "lab2a").1, expected, "{texts:?}");
+    }
+}
+
+#[test]
+fn a_checkout_sets_aside_only_the_broken_files_of_other_parts() {
+    let compile = |files: &Files| {
+        let is_broken = files.values().any(|bytes| bytes == b"// Broken.");
+        Ok(if is_broken {
+            Build::Rejected(vec![CompileError::default()])
+        } else {
+            Build::Built(())
+        })
+    };
+    for (election, replication, expected) in
+        [("", "// Broken.", &[REPLICATION][..]), ("// Broken.", "", &[]), ("", "", &[])]
+    {
+        let (_folder, store) = store(&[]);
+        let texts = [(ELECTION, election), (REPLICATION, replication)];
+        save(&store, "ana", "lab2a", version(&store, Failed, &texts));
+        let row = &load_grades(&store).rows[0];
+        let code = GradedCode::load(&store, &kit(), row, "lab2a").expect("the part is graded");
+        assert_eq!(code.rejected_files(compile).expect("the starter compiles"), expected);
     }
 }
 

@@ -14,11 +14,12 @@ use crate::runner::cargo_config::CargoConfig;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
 use crate::runner::toolchain::Toolchain;
-use crate::runner::workshop::Workshop;
+use crate::runner::workshop::{Product, SERVICE, Workshop};
 use crate::sandbox::Sandbox;
 use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
+use labs::student_files::PYTHON_CORE;
 use mutants::sharing::ModifiedPackages;
 use scenario::shell_word;
 use std::path::{Path, PathBuf};
@@ -44,11 +45,10 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     let parts: Vec<String> = row.student.parts.keys().cloned().collect();
     if !KitArtifacts::is_built(&kit, &parts) {
         note!("building the kit first");
-        let sandbox = Sandbox::best().map_err(CliError::usage)?;
-        KitArtifacts::for_parts(&kit, &Workshop::acquire(&kit.root, &sandbox)?, &parts)?;
+        KitArtifacts::for_parts(&kit, &workshop(&kit)?, &parts)?;
     }
 
-    let mut files = code.files.clone();
+    let mut files = files_to_reproduce(&code)?;
     files.extend(starter::course::secret::program_files(&kit.secret_tests));
     create(&kit, files, &folder)?;
     report(&row, &code, &folder);
@@ -69,6 +69,35 @@ pub fn default_part(row: &Row) -> Result<&str, CliError> {
         Some(&(part, _)) => Ok(part),
         None => Err(CliError::usage(format!("{} has no graded submission", row.member.id))),
     }
+}
+
+fn workshop(kit: &Kit) -> Result<Workshop, CliError> {
+    Workshop::acquire(&kit.root, &Sandbox::best().map_err(CliError::usage)?)
+}
+
+/// Returns a version's files. Those that would keep its failure from being replayed get another
+/// name, so that stubs take their place.
+fn files_to_reproduce(code: &GradedCode<'_>) -> Result<Files, CliError> {
+    let GradedCode { kit, part, .. } = code;
+    let mut files = code.files.clone();
+    if replay_command(code).is_none() || files.contains_key(PYTHON_CORE) {
+        return Ok(files);
+    }
+
+    let product = match kit.student_files.project_of(part) {
+        Some(project) => Product::Project(project),
+        None if kit.student_files.needs_only_raft(part) => Product::Cores,
+        None => SERVICE,
+    };
+    for path in code.rejected_files(|files| workshop(kit)?.build(kit, files, product))? {
+        note!(
+            "{part} was graded with the stub of {path}, because the submitted files do not compile \
+             together. The student's file is {path}.submitted"
+        );
+        let bytes = files.remove(&path).unwrap_or_default();
+        files.insert(format!("{path}.submitted"), bytes);
+    }
+    Ok(files)
 }
 
 /// Says which version a checkout contains, and how to use it.

@@ -11,6 +11,8 @@ use crate::runner::kit::Kit;
 use anyhow::bail;
 use labs::error::CliError;
 use labs::files::Files;
+use labs::graded::compile::Build;
+use labs::graded::search::Search;
 use labs::student_files::PYTHON_CORE;
 use std::collections::BTreeSet;
 
@@ -50,6 +52,34 @@ impl<'a> GradedCode<'a> {
         }
         let kit = kit.for_files(&files)?;
         Ok(GradedCode { files, kit, part, result })
+    }
+
+    /// Returns the other parts' files that stubs replaced when this part was graded, because they
+    /// do not compile with it. The results do not record them, so this repeats the grader's search.
+    ///
+    /// # Errors
+    /// Returns the error of `compile`.
+    pub fn rejected_files<T>(
+        &self,
+        mut compile: impl FnMut(&Files) -> Result<Build<T>, CliError>,
+    ) -> Result<Vec<String>, CliError> {
+        let list = &self.kit.student_files;
+        let required = list.required_files(self.part);
+        let (mut own, held) = labs::graded::split_held(&self.files);
+        own.retain(|path, bytes| self.kit.starter.get(path) != Some(bytes));
+        if own.keys().all(|path| required.contains(&path.as_str())) {
+            return Ok(Vec::new());
+        }
+
+        let mut search = Search::new(list, &own, &held, |files| {
+            Ok(match compile(files)? {
+                Build::Built(_) => Build::Built(files.clone()),
+                Build::Rejected(errors) => Build::Rejected(errors),
+                Build::Unknown(reason) => Build::Unknown(reason),
+            })
+        });
+        let Build::Built(accepted) = search.build_part(self.part)? else { return Ok(Vec::new()) };
+        Ok(own.keys().filter(|path| !accepted.contains_key(*path)).cloned().collect())
     }
 
     /// Returns the sets of files to ask about or to plant a bug in, in the order in which to try
