@@ -96,7 +96,7 @@ fn readme(files: &Files, first_unsolved: Option<&Part>, last: Option<&Part>) -> 
         ),
     };
     include_str!("added/README.md")
-        .replace("@TEST@", &format!("{:<33}", format!("cargo test -p {package} {lab}_01")))
+        .replace("@TEST@", &format!("{:<32} ", format!("cargo test -p {package} {lab}_01")))
         .replace("@PART@", lab)
         .replace("@FAILS@", result)
         .replace("@THEN@", &textwrap::fill(&next_step, 120))

@@ -7,6 +7,7 @@
 
 use crate::course::{Course, LateRule, Rubric};
 use anyhow::{Context, bail};
+use jiff::fmt::friendly::{Designator, Spacing, SpanPrinter};
 use labs::files::Files;
 use labs::points::{count_points, format_points};
 use labs::student_files::{Part, StudentFiles};
@@ -72,34 +73,60 @@ fn select_passages(
     course: Option<&Course>,
     omitted: &[&str],
 ) -> anyhow::Result<String> {
-    // Work backwards, because the last passage to begin contains no other.
-    let mut text = text.to_owned();
-    while let Some((before, rest)) = text.rsplit_once("<!-- with") {
-        let (condition, rest) = rest.split_once(" -->").context("a comment has no end")?;
-        let (mut passage, mut after) =
-            rest.split_once("<!-- end -->").context("a passage has no `<!-- end -->`")?;
-        // The condition is the rest of `with NAME` or `without NAME`, so the suffix is empty or
-        // `out`.
-        let Some((suffix, name)) = condition.split_once(' ') else {
-            bail!("`<!-- with{condition} -->` names no part")
-        };
+    let is_present = |name: &str| match name {
+        "course" => course.is_some(),
+        "starter" => true,
+        "store" => course.is_none_or(|course| course.has_store),
+        part => !omitted.contains(&part),
+    };
 
-        // If the markers are on their own lines, remove those lines too.
-        if before.ends_with('\n') && passage.starts_with('\n') {
-            passage = &passage[1..];
-            after = after.strip_prefix('\n').unwrap_or(after);
+    let mut out = String::new();
+    let mut open: Vec<Passage> = Vec::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once("<!--")
+        && let Some((comment, after)) = after.split_once("-->")
+    {
+        out += before;
+        rest = after;
+        let has_own_lines = match Vec::from_iter(comment.split_whitespace())[..] {
+            [keyword @ ("with" | "without"), name] => {
+                let has_own_lines = out.ends_with('\n') && after.starts_with('\n');
+                let applies = is_present(name) == (keyword == "with");
+                open.push(Passage { start: out.len(), applies, has_own_lines });
+                has_own_lines
+            }
+            ["end"] => {
+                let passage = open.pop().context(
+                    "`<!-- end -->` has no `<!-- with NAME -->` or `<!-- without NAME -->`",
+                )?;
+                if !passage.applies {
+                    out.truncate(passage.start);
+                }
+                passage.has_own_lines
+            }
+            _ => {
+                out += &format!("<!--{comment}-->");
+                false
+            }
+        };
+        if has_own_lines {
+            rest = rest.strip_prefix('\n').unwrap_or(rest);
         }
-
-        let is_present = match name {
-            "course" => course.is_some(),
-            "starter" => true,
-            "store" => course.is_none_or(|course| course.has_store),
-            part => !omitted.contains(&part),
-        };
-        let applies = if suffix.is_empty() { is_present } else { !is_present };
-        text = [before, if applies { passage } else { "" }, after].concat();
     }
-    Ok(text)
+
+    if !open.is_empty() {
+        bail!("a passage has no `<!-- end -->`");
+    }
+    Ok(out + rest)
+}
+
+/// A passage whose end has not been reached.
+struct Passage {
+    /// Its offset in the new text.
+    start: usize,
+    applies: bool,
+    /// Whether its markers are on their own lines, which are removed with them.
+    has_own_lines: bool,
 }
 
 /// Removes the table rows and the entries of the summary that name only omitted parts.
@@ -126,8 +153,8 @@ fn is_row_about(omitted: &[&str], line: &str) -> bool {
     // Any other line belongs to the parts that it names, or whose chapters it links to.
     let words = line.split(|ch: char| !ch.is_ascii_alphanumeric());
     let mut parts: Vec<&str> = words.filter(|word| is_part_name(word)).collect();
-    if is_summary_entry && line.contains("(python.md)") {
-        parts.push("python");
+    if is_summary_entry {
+        parts.extend(omitted.iter().filter(|name| line.contains(&format!("({name}.md)"))));
     }
     if line.contains(PROJECT_CHAPTER) {
         parts.push(PART_BEFORE_PROJECT);
@@ -221,8 +248,11 @@ fn rules(course: &Course, syllabus: &Syllabus) -> String {
 fn late_rules(rubric: &Rubric) -> Vec<String> {
     let mut sentences = Vec::new();
     if !rubric.grace.is_zero() {
-        let minutes = rubric.grace.as_mins();
-        sentences.push(format!("Each deadline has a grace period of {minutes} minutes."));
+        let printer = SpanPrinter::new()
+            .designator(Designator::Verbose)
+            .spacing(Spacing::BetweenUnitsAndDesignators);
+        let grace = printer.duration_to_string(&rubric.grace);
+        sentences.push(format!("Each deadline has a grace period of {grace}."));
     }
     if let Some(days) = rubric.late_days {
         let limit = match rubric.late_days_per_deadline {

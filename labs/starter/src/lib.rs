@@ -4,7 +4,8 @@
 //! it ([`check`]). This crate stays in the course's own tree: `cargo labs` starts it as a separate
 //! program, so students neither get nor build it.
 //!
-//! Invariant: files that the modules here do not mention are copied byte for byte.
+//! Invariant: files that the modules here do not mention are copied byte for byte, except that Rust
+//! and Markdown files get Unix line endings and no byte order mark.
 
 pub mod added;
 pub mod check;
@@ -25,7 +26,7 @@ use course::Course;
 use labs::files::Files;
 use labs::student_files::{self, Part, StudentFiles};
 use mutants::regions::{self, Region};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// Inserted above the stubs of a student's file.
@@ -214,7 +215,7 @@ fn reject_solved_core(solved: &[&Part]) -> anyhow::Result<()> {
 pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     let mut list = StudentFiles::load(root)?;
     let contents = handout.parts(&list)?;
-    let kit = labs::kit_files::read(root)?;
+    let kit = read_kit(root)?;
     let has_store = handout.course.is_none_or(|course| course.has_store);
 
     // Select the files, and replace the solution with stubs in the requested style.
@@ -256,6 +257,21 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
         *bytes = student_files::hide_settings(&String::from_utf8_lossy(bytes)).into_bytes();
     }
     Ok(files)
+}
+
+/// Reads the kit's files. Sources and pages lose what an editor on Windows may have added, because
+/// they are edited line by line.
+pub(crate) fn read_kit(root: &Path) -> anyhow::Result<Files> {
+    let mut kit = labs::kit_files::read(root)?;
+    for (path, bytes) in &mut kit {
+        if (path.ends_with(".rs") || path.ends_with(".md"))
+            && let Ok(text) = str::from_utf8(bytes)
+            && (text.starts_with('\u{feff}') || text.contains('\r'))
+        {
+            *bytes = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").into_bytes();
+        }
+    }
+    Ok(kit)
 }
 
 /// Replaces the solution with stubs, except in the `solved` parts.
@@ -305,7 +321,7 @@ fn insert_stubs(
 /// # Errors
 /// Returns an error if the workspace or the list of students' files cannot be read.
 pub fn invalid_markers(root: &Path) -> anyhow::Result<Vec<String>> {
-    let kit = labs::kit_files::read(root)?;
+    let kit = read_kit(root)?;
     let list = StudentFiles::load(root)?;
     Ok(regions_by_file(&kit, &list).err().unwrap_or_default())
 }
@@ -394,7 +410,28 @@ fn invalid_blocks(path: &str, text: &str, regions: &[Region]) -> Vec<String> {
             break;
         }
     }
+    if problems.is_empty() && !regions.is_empty() {
+        problems.extend(unused_marker(path, text, regions));
+    }
     problems
+}
+
+/// Returns a message if a marker remains once all of a file's fields and blocks are withheld.
+fn unused_marker(path: &str, text: &str, regions: &[Region]) -> Option<String> {
+    let mut rest = text.to_owned();
+    for lab in BTreeSet::from_iter(regions.iter().map(|region| &region.lab)) {
+        rest = regions::split_solutions(&without_fields(&rest, lab), lab).ok()?.0;
+    }
+    let marker = rest.lines().find(|line| match Vec::from_iter(line.split_whitespace())[..] {
+        ["//", "end", "of", "solution"] => true,
+        ["//", "fields" | "solution", lab, ..] => lab.contains(':'),
+        _ => false,
+    })?;
+    Some(format!(
+        "{path}: the marker `{}` withholds nothing. A block starts with `// solution PART: TASK`, \
+         and `// fields PART: TASK` belongs above a top-level struct with named fields",
+        marker.trim()
+    ))
 }
 
 /// Empties each top-level struct below a marker such as `// fields lab1: what to add`. Its fields
@@ -408,6 +445,10 @@ fn empty_marked_structs(text: &str, lab: &str) -> Option<String> {
     let (before, rest) = text.split_once(&format!("\n// fields {lab}: "))?;
     let (task, rest) = rest.split_once('\n')?;
     let (head, rest) = rest.split_once("{\n")?;
+    if head.lines().any(|line| !line.starts_with("//") && line.ends_with([';', '}'])) {
+        // The marked item has ended, so this brace opens another one.
+        return None;
+    }
     let (_fields, rest) = rest.split_once("\n}")?;
     let after = without_fields(rest, lab);
     Some(format!("{before}\n{head}{{\n    // {lab}: {task}\n}}{after}"))

@@ -5,7 +5,7 @@
 
 use crate::cli::StarterArguments;
 use crate::course::{self, Course};
-use crate::{Handout, Style, generate, python, vendor};
+use crate::{Contents, Handout, Style, generate, python, vendor};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::git::Git;
@@ -37,8 +37,9 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     };
     let files = generate(&workspace.root, &handout).map_err(CliError::usage)?;
     let list = StudentFiles::load(&workspace.root)?;
-    let solved = handout.parts(&list)?.solved;
-    let has_rust_raft = solved.iter().any(|part| part == python::LAST_PART);
+    let Contents { included, solved } = handout.parts(&list)?;
+    let needs_rust_raft =
+        included != Handout { style: Style::Guided, ..handout }.parts(&list)?.included;
 
     let Written { file_count, repository_status } =
         write(&workspace.root, out, &files, solved, arguments.vendor).map_err(|error| {
@@ -65,7 +66,7 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
             crate::course::PATH
         );
     }
-    if handout.style == Style::Python && arguments.through.is_none() && !has_rust_raft {
+    if needs_rust_raft {
         println!(
             "note: the labs after lab 2 need a Raft in Rust. To hand them out, add `--solved {}`\n",
             python::LAST_PART
@@ -85,7 +86,7 @@ fn print_summary(arguments: &StarterArguments, file_count: usize) {
          first steps.",
         arguments.out.display()
     );
-    for part in arguments.solved.iter().flat_map(|names| names.split(',')) {
+    for part in arguments.solved.iter().flat_map(|names| names.split(',').map(str::trim)) {
         println!(
             "It contains solutions. When you publish it, tell the grader: cargo grade release \
              {part}"

@@ -4,6 +4,7 @@
 //! - Reason: the tests do not compile without them, and later labs need their released solution.
 
 use crate::open::{edit_file, text};
+use anyhow::Context;
 use labs::files::Files;
 use labs::student_files::{self, PYTHON_CORE, StudentFiles};
 use mutants::sharing::parse_manifest;
@@ -49,14 +50,19 @@ pub struct Region<'a> {
 /// Returns an error if a marker is not above such a method.
 pub fn regions(source: &str) -> anyhow::Result<Vec<Region<'_>>> {
     let mut regions = Vec::new();
-    for (start, _) in source.match_indices("\n    # region ") {
-        let Some(region) = region_at(source, start + 1) else {
-            let line = source[..start].lines().count() + 1;
-            anyhow::bail!(
-                "{PYTHON_CORE}:{line}: a marker must be directly above a method with a docstring"
-            );
-        };
-        regions.push(region);
+    let mut start = 0;
+    for (number, line) in (1..).zip(source.split_inclusive('\n')) {
+        // A misspelled marker must not pass for a comment, or students would get the solution.
+        let comment = line.trim_start().strip_prefix('#').unwrap_or_default();
+        if comment.trim_start().starts_with("region ") {
+            regions.push(region_at(source, start).with_context(|| {
+                format!(
+                    "{PYTHON_CORE}:{number}: invalid marker; expected `# region PART: TASK`, \
+                     indented by four spaces, directly above a method with a docstring"
+                )
+            })?);
+        }
+        start += line.len();
     }
     Ok(regions)
 }
@@ -72,16 +78,19 @@ fn region_at(source: &str, start: usize) -> Option<Region<'_>> {
         return None;
     }
 
-    // The body continues as long as its lines are indented or empty.
+    // The body ends with its last indented line. Empty lines and comments may have any indentation.
     let body_start = source.len() - rest.len();
-    let mut length = 0;
+    let mut body_end = body_start;
+    let mut line_start = body_start;
     for line in rest.split_inclusive('\n') {
-        if !line.trim().is_empty() && !line.starts_with("        ") {
+        let text = line.trim();
+        if !text.is_empty() && line.starts_with("        ") {
+            body_end = line_start + line.trim_end().len();
+        } else if !text.is_empty() && (!text.starts_with('#') || text.starts_with("# region ")) {
             break;
         }
-        length += line.len();
+        line_start += line.len();
     }
-    let body_end = body_start + rest[..length].trim_end().len();
     Some(Region { lab, function, task, body: body_start..body_end })
 }
 

@@ -44,6 +44,8 @@ const STORE_PATHS: [&str; 14] = [
 ];
 /// The directory that holds a package's graded tests.
 const GRADED_TESTS: &str = "tests/labs/";
+/// Their first file, if it is not `main.rs` in that directory.
+const GRADED_TESTS_FILE: &str = "tests/labs.rs";
 /// (text, replacement) pairs for text in the graded tests that refers to the kit's own tests, which
 /// are in modules named `kit`.
 const REPLACEMENTS: [(&str, &str); 3] =
@@ -95,7 +97,8 @@ fn without_kit_tests(bytes: &[u8]) -> Vec<u8> {
 /// Returns whether only kit developers need this file. The path is relative to its package.
 fn is_for_developers(path: &str) -> bool {
     let Some(graded_path) = path.strip_prefix(GRADED_TESTS) else {
-        return ["tests/", "benches/", "examples/"].iter().any(|folder| path.starts_with(folder));
+        let folders = ["tests/", "benches/", "examples/"];
+        return path != GRADED_TESTS_FILE && folders.iter().any(|folder| path.starts_with(folder));
     };
     graded_path.ends_with(".golden")
         || graded_path.split('/').any(|part| part == "kit" || part == "kit.rs")

@@ -1,6 +1,7 @@
 //! Tests the starter on small synthetic workspaces. `check-starter` builds real starters.
 
 mod course;
+mod edited;
 #[cfg(unix)]
 mod launch;
 mod python;

@@ -95,7 +95,7 @@ fn print_result(summary: &str, start: Instant) {
 
 /// Checks that a starter contains no secrets, and returns its files.
 fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliError> {
-    let course_files = labs::kit_files::read(&course.root)?;
+    let course_files = crate::read_kit(&course.root)?;
     let starter = generate(&course.root, handout).map_err(CliError::usage)?;
     let leaks = leaks::find(&course_files, &starter).map_err(CliError::usage)?;
     if leaks.is_empty() {
@@ -109,7 +109,7 @@ fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliEr
 
 /// Checks the files: they contain no secrets, and students' files match the kit.
 fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliError> {
-    let course_files = labs::kit_files::read(&course.root)?;
+    let course_files = crate::read_kit(&course.root)?;
     let starter = check_leaks(course, &Handout::default())?;
 
     let mut count = 0;
