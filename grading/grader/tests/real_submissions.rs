@@ -8,7 +8,7 @@ use crate::intake::{
 use crate::repository::git_at;
 use crate::support::{kit, listed_test};
 use grader::grades::gradebook::Member;
-use grader::intake::{Submission, extract};
+use grader::intake::{History, Submission, extract};
 use grader::people::{Person, Rubric};
 use grader::runner::submission::SubmittedFiles;
 use labs::git::Git;
@@ -96,6 +96,56 @@ pub(crate) fn histories_that_may_hide_work_are_flagged() {
             is_expected && flags.len() == expected.iter().len(),
             "{commands}, {clone}: {flags:?}"
         );
+    }
+}
+
+pub(crate) fn every_commit_of_a_branch_is_examined_in_any_layout() {
+    for path in [ELECTION, "election.rs", "lab [2]/Election.rs"] {
+        let fixture = Fixture::new();
+        for (day, commands) in [(1, "init; add -A"), (5, "switch -c work"), (20, "status")] {
+            fixture.add(path, format!("// Day {day}.").as_bytes());
+            git(
+                day,
+                fixture.path(),
+                &format!("{commands}; commit -am work --date 2026-10-{day:02}T12:00:00Z"),
+            );
+        }
+        git(20, fixture.path(), "switch main");
+        assert_note(&flags(fixture.path()), "`work` has newer work");
+        git(21, fixture.path(), "merge --squash work; commit -m all --date 2026-10-21T12:00:00Z");
+        assert_note(&flags(fixture.path()), "of 2026-10-05");
+    }
+}
+
+pub(crate) fn an_added_file_hides_nothing_in_a_commit() {
+    let list = student_file_list();
+    for (added, bytes) in [("1/election.rs", b"old".to_vec()), ("2/a/read.rs", vec![0; 2 << 20])] {
+        let fixture = Fixture::with_files(&[("2/election.rs", CODE), (added, &bytes)]);
+        git(5, fixture.path(), "init; add -A; commit -m work");
+        fixture.add("3/election.rs", b"not committed");
+
+        let submission = Submission::from_path(fixture.path());
+        assert_eq!(extract(&submission, &list).files[ELECTION], CODE, "{added}");
+        let history = History::for_submission(&submission, &list).expect("it has commits");
+        let commit = history.resolve("HEAD").expect("it exists").commit.unwrap_or_default();
+        assert_eq!(history.graded_files(&commit, &list).expect("files").files[ELECTION], CODE);
+    }
+
+    let archived = Fixture::with_files(&[("lab.zip", &zip(&[(ELECTION, CODE)]))]);
+    git(5, archived.path(), "init; add -A; commit -m work");
+    assert_note(&flags(archived.path()), "Archives in a repository are not graded");
+}
+
+pub(crate) fn an_added_repository_does_not_hide_the_history() {
+    for (other, file, work) in [("docs", "notes.md", "lab"), ("1", ELECTION, "2")] {
+        let fixture = Fixture::new();
+        for (day, folder, file) in [(5, other, file), (20, work, ELECTION)] {
+            fixture.add(&format!("{folder}/{file}"), folder.as_bytes());
+            git(day, &fixture.path().join(folder), "init; add -A; commit -m work");
+        }
+        let mut submission = Submission::from_path(fixture.path());
+        submission.find_time_inside(&student_file_list());
+        assert_eq!(submission.submitted_at, "2026-10-20T12:00:00Z".parse().ok(), "{other}");
     }
 }
 

@@ -342,7 +342,7 @@ fn inspect(
     let mut hashes = BTreeMap::new();
     for submission in &mut contents.submissions {
         let extracted = submission.inspect(&kit.student_files);
-        if let Some(note) = &extracted.attempt_note {
+        for note in extracted.staff_notes() {
             note!("{}: {note}", submission.id);
         }
         for part in released.iter().filter(|part| kit.is_solution(part, &extracted.files)) {

@@ -1,4 +1,4 @@
-//! Copies what git needs out of the first `.git` folder in an archive.
+//! Copies what git needs out of the `.git` folder that belongs to the lab files in an archive.
 //!
 //! Invariant: only objects are written to disk, under names that consist of hexadecimal digits.
 //! References stay in memory.
@@ -6,7 +6,6 @@
 use super::git::RepositoryError;
 use super::names;
 use super::refs::Refs;
-use super::repository::Repository;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use tempfile::TempDir;
@@ -17,6 +16,8 @@ const MAX_BYTES: u64 = 256 * 1024 * 1024;
 /// A copy of a repository, which grows while its archive is read.
 #[derive(Default)]
 pub(super) struct ArchivedGit {
+    /// The paths of the graded files. A repository that contains none of them is ignored.
+    graded_paths: Vec<Vec<String>>,
     /// The path up to and including `.git`.
     root: Vec<String>,
     refs: Refs,
@@ -32,20 +33,31 @@ pub(super) struct ArchivedGit {
 fn is_object(path: &[String]) -> bool {
     let is_hex = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let [objects, folder, name] = path else { return false };
-    let pack = name.strip_prefix("pack-").and_then(|name| name.split_once('.'));
+    // `git maintenance` writes packs with the second prefix.
+    let pack = name
+        .strip_prefix("pack-")
+        .or(name.strip_prefix("loose-"))
+        .and_then(|name| name.split_once('.'));
     let is_pack = folder == "pack"
         && pack.is_some_and(|(id, kind)| is_hex(id) && ["pack", "idx"].contains(&kind));
     objects == "objects" && (is_pack || (is_hex(folder) && is_hex(name)))
 }
 
 impl ArchivedGit {
+    pub(super) fn around(graded_paths: Vec<Vec<String>>) -> ArchivedGit {
+        ArchivedGit { graded_paths, ..ArchivedGit::default() }
+    }
+
     /// Returns whether this file is needed. The first needed file selects the `.git` folder, and
     /// files in any other are ignored from then on.
     pub(super) fn needs_file(&mut self, path: &[String]) -> bool {
         let Some(index) = path.iter().position(|name| name == ".git") else { return false };
         let (root, git_path) = path.split_at(index + 1);
         let is_needed = Refs::needs(&git_path.join("/")) || is_object(git_path);
-        if self.root.is_empty() && is_needed {
+        if self.root.is_empty()
+            && is_needed
+            && self.graded_paths.iter().any(|graded| graded.starts_with(&path[..index]))
+        {
             self.root = root.to_vec();
         }
         self.root == root && is_needed && self.bytes <= MAX_BYTES && self.error.is_none()
@@ -75,16 +87,14 @@ impl ArchivedGit {
         Ok(())
     }
 
-    /// Opens the copy, and returns it with the folder that holds its objects. Returns `None` if
-    /// there is no history.
-    pub(super) fn open(self) -> Result<Option<(Repository, TempDir)>, RepositoryError> {
+    /// Returns the references and the folder with the objects; `None` if there is no history.
+    pub(super) fn finish(self) -> Result<Option<(Refs, TempDir)>, RepositoryError> {
         if let Some(error) = self.error {
             return Err(RepositoryError::io("copy its history", &error));
         }
         if self.bytes > MAX_BYTES {
             return Ok(None);
         }
-        let Some(folder) = self.folder else { return Ok(None) };
-        Ok(Some((Repository::new(folder.path(), self.refs)?, folder)))
+        Ok(self.folder.map(|folder| (self.refs, folder)))
     }
 }

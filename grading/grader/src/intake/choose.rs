@@ -1,78 +1,49 @@
-//! Maps submitted files to workspace files.
+//! Selects the files to grade, and reports those that are passed over.
 //!
-//! A file is identified by its name and whichever parent folders are present:
-//! `my-raft/raft/src/core/election.rs`, `core/election.rs` and a lone `election.rs` are all the
-//! same file. The files under a common folder form a tree. If a file occurs several times, the copy
-//! in the most complete tree is used, because the others are usually backups.
+//! The files under a common folder form a tree. If a file occurs several times in one upload, the
+//! copy in the most complete tree is used, because the others are usually backups.
 
 use super::collect::{Anomaly, AnomalyCount, Candidate, Collector};
-use super::{ExtractedFiles, Flag, lfs, names};
+use super::extracted::ExtractedFiles;
+use super::flags::Flag;
+use super::matching::{Match, find_matches};
+use super::{lfs, names};
 use labs::files::Files;
 use labs::graded::source_text;
-use labs::student_files::{StudentFiles, project_of_file};
+use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Kit folders whose files can share a name with a student file, for example
-/// `tracecheck/src/read.rs`.
-const KIT_FOLDERS: [&str; 4] = ["src", "tests", "benches", "examples"];
-
-/// A possible match between a submitted file and a workspace file.
-#[derive(Clone, Copy)]
-struct Match<'a> {
-    /// The path in the workspace.
-    file: &'a str,
-    candidate: &'a Candidate,
-    /// The number of matching path components, counted from the end.
-    matched_components: usize,
-    /// Whether all components of the workspace path match.
-    is_full_match: bool,
+/// The candidates, by what they are taken for.
+#[derive(Default)]
+struct Sorted<'a> {
+    matches: Vec<Match<'a>>,
+    kit_files: Vec<Match<'a>>,
+    /// For each candidate that could be several files, its matches.
+    ambiguous: Vec<Vec<Match<'a>>>,
 }
 
-impl Match<'_> {
-    /// Returns the folder that contains the tree.
-    fn root(&self) -> &[String] {
-        &self.candidate.path[..self.candidate.path.len() - self.matched_components]
+fn sort<'a>(candidates: &'a [Candidate], student_files: &'a StudentFiles) -> Sorted<'a> {
+    let mut sorted = Sorted::default();
+    for candidate in candidates {
+        let (kit_files, matches): (Vec<_>, Vec<_>) =
+            find_matches(candidate, student_files).into_iter().partition(Match::is_kit_file);
+        match matches[..] {
+            [] => sorted.kit_files.extend(kit_files),
+            [only] => sorted.matches.push(only),
+            _ => sorted.ambiguous.push(matches),
+        }
     }
-
-    /// Returns the path in the submission, for use in messages.
-    fn display_path(&self) -> String {
-        names::display_name(&self.candidate.path.join("/"))
-    }
-
-    /// Ranks the matches within a tree: first by the number of matching path components, then by
-    /// how many also match in case.
-    fn rank(&self) -> (usize, usize) {
-        let exact_components = self
-            .candidate
-            .path
-            .iter()
-            .rev()
-            .zip(self.file.rsplit('/'))
-            .filter(|(left, right)| left == right);
-        (self.matched_components, exact_components.count())
-    }
+    sorted
 }
 
 /// Selects the student files from everything that was found, and adds notes about the rest.
-pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> ExtractedFiles {
-    // A core in Python or of the student's own design changes which files are expected.
-    let has_python_core = collector.retain_python_cores();
-    let expected_files = if has_python_core {
-        student_files.for_python_style()
-    } else if collector.has_own_core() {
-        student_files.for_open_style()
-    } else {
-        student_files.clone()
-    };
-    let student_files = &expected_files;
-    let mut extracted = ExtractedFiles { notes: collector.notes, ..ExtractedFiles::default() };
+pub(super) fn choose(collector: Collector, guided_files: &StudentFiles) -> ExtractedFiles {
+    let mut extracted = ExtractedFiles::default();
+    let student_files = &choose_style(&collector.candidates, guided_files, &mut extracted);
 
     // Match the candidates to workspace files, and rank the trees that they form.
-    let all_matches =
-        collector.candidates.iter().flat_map(|candidate| find_matches(candidate, student_files));
-    let matches =
-        without_ambiguous(&without_kit_files(all_matches.collect()), &mut extracted.notes);
+    let Sorted { matches, kit_files, ambiguous } = sort(&collector.candidates, student_files);
     let trees = ranked_roots(&matches);
 
     // Take each file from the best tree that has it.
@@ -101,12 +72,21 @@ pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> 
     }
 
     // Report what was not used, or not found where it belongs.
-    extracted.notes.extend(misplaced_notes(&chosen, &matches));
+    extracted.notes.extend(misplaced_notes(&chosen, student_files));
+    report_kit_files(&kit_files, &chosen, &mut extracted);
+    for matches in &ambiguous {
+        extracted.flag(ambiguous_note(matches));
+    }
     for note in duplicate_notes(&chosen, &matches) {
         extracted.flag(note);
     }
     for (anomaly, AnomalyCount { count, first_path }) in &collector.anomalies {
-        extracted.notes.push(anomaly_note(*anomaly, *count, first_path));
+        let note = anomaly_note(*anomaly, *count, first_path);
+        match anomaly {
+            // These are recorded only if they have the name of a lab file or an archive.
+            Anomaly::Link | Anomaly::SpecialFile => extracted.flag(note),
+            _ => extracted.notes.push(note),
+        }
     }
 
     extracted.ignored = sibling_files(&chosen, &collector.other_files);
@@ -124,35 +104,121 @@ pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> 
     extracted
 }
 
-/// Returns the best match for a file in the first of these trees that has one.
+/// Returns the files to expect. A core in Python or of the student's own design replaces some of
+/// the `guided` style's, which is flagged if the submission has those too.
+fn choose_style(
+    candidates: &[Candidate],
+    guided: &StudentFiles,
+    extracted: &mut ExtractedFiles,
+) -> StudentFiles {
+    let python = guided.for_python_style();
+    let open = guided.for_open_style();
+    let mut matches = Vec::new();
+    for style in [&python, &open, guided] {
+        matches
+            .extend(sort(candidates, style).matches.into_iter().filter(|found| !found.is_empty()));
+    }
+
+    for (style, core_path) in [(&python, PYTHON_CORE), (&open, OWN_CORE)] {
+        let cores = matches.iter().filter(|found| found.file == core_path);
+        let Some(core) = cores.max_by_key(|found| found.rank()) else { continue };
+
+        let graded = style.files();
+        let mut replaced = BTreeSet::new();
+        for found in &matches {
+            if !graded.contains(found.file) && !is_from_python_starter(found, core, guided) {
+                replaced.insert(found.display_path());
+            }
+        }
+        if !replaced.is_empty() {
+            extracted.flag(format!(
+                "The submission contains several Raft cores: {} was used, not {}.",
+                core.display_path(),
+                names::list(&replaced)
+            ));
+        }
+        return style.clone();
+    }
+    guided.clone()
+}
+
+/// Returns whether a Rust file is only there because the Python starter has it, as a stub or as a
+/// released solution. If its part is finished only in Rust, the student may have changed language.
+fn is_from_python_starter(rust: &Match<'_>, core: &Match<'_>, guided: &StudentFiles) -> bool {
+    let Some(part) = guided.all().find(|part| guided.owns(&part.lab, rust.file)) else {
+        return false;
+    };
+    let is_only_in_rust = !rust.text().contains("not_implemented!")
+        && core.text().contains(&format!("NotImplementedError(\"{}:", part.lab));
+    let is_one_starter = rust.root() == core.root() && core.matched_components > 1;
+    core.file == PYTHON_CORE && is_one_starter && !is_only_in_rust
+}
+
+/// Returns the copy of a file to grade: one that is not empty, from the last upload, and from the
+/// first of these trees.
 fn best_match<'a>(
     file: &str,
     trees: &[&[String]],
     matches: &'a [Match<'a>],
 ) -> Option<&'a Match<'a>> {
-    trees.iter().find_map(|root| {
-        let in_tree = matches.iter().filter(|found| found.file == file && found.root() == *root);
-        // An archive may contain a file twice. The last copy wins, as it would when extracting.
-        in_tree.max_by_key(|found| found.rank())
+    // An archive may contain a file twice. The last copy wins, as it would when extracting.
+    matches.iter().filter(|found| found.file == file).max_by_key(|found| {
+        let tree = trees.iter().position(|root| *root == found.root());
+        (!found.is_empty(), found.candidate.piece_index, Reverse(tree), found.rank())
     })
 }
 
-/// If the submission is a workspace, returns a note for each file that came from another place.
-fn misplaced_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> {
-    let is_workspace = matches.iter().any(|found| found.is_full_match);
-    if !is_workspace {
-        return Vec::new();
-    }
-
+/// Returns a note for each file that a workspace has in an unusual place, or that has the name of
+/// several lab files with nothing to tell them apart.
+fn misplaced_notes(chosen: &[&Match<'_>], student_files: &StudentFiles) -> Vec<String> {
+    let is_workspace = chosen.iter().any(|found| found.is_full_match);
     let mut notes = Vec::new();
     for found in chosen.iter().filter(|found| !found.is_full_match) {
-        notes.push(format!(
-            "{} is not in its usual place; {} was used instead.",
-            found.file,
-            found.display_path()
-        ));
+        let has_namesake = student_files.files().iter().any(|other| {
+            *other != found.file && other.rsplit('/').next() == found.file.rsplit('/').next()
+        });
+        if is_workspace || (has_namesake && !found.is_confirmed) {
+            notes.push(format!(
+                "{} is not in its usual place; {} was used instead.",
+                found.file,
+                found.display_path()
+            ));
+        }
     }
     notes
+}
+
+/// Reports the files that were taken for the kit's although the lab file of that name is missing.
+fn report_kit_files(
+    kit_files: &[Match<'_>],
+    chosen: &[&Match<'_>],
+    extracted: &mut ExtractedFiles,
+) {
+    for file in extracted.missing.clone() {
+        let namesakes: Vec<&Match<'_>> =
+            kit_files.iter().filter(|found| found.file == file).collect();
+        let Some(first) = namesakes.first() else { continue };
+        let note = format!(
+            "{file} is missing. Files of that name in the kit's other folders were ignored: {}.",
+            names::list(&namesakes.iter().map(|found| found.display_path()).collect())
+        );
+
+        // Nothing needs a decision if the student left out that whole package.
+        if chosen.iter().any(|found| found.package() == first.package()) {
+            extracted.flag(note);
+        } else {
+            extracted.notes.push(note);
+        }
+    }
+}
+
+/// Returns a note about a candidate with several matches.
+fn ambiguous_note(matches: &[Match<'_>]) -> String {
+    format!(
+        "{} was ignored, because it could be {}. Submit it again inside its folder.",
+        matches[0].display_path(),
+        matches.iter().map(|found| found.file).collect::<Vec<_>>().join(" or ")
+    )
 }
 
 /// Returns whether the absence of this file should be reported. Most starters omit the standalone
@@ -191,6 +257,7 @@ fn add_text(chosen_match: &Match<'_>, extracted: &mut ExtractedFiles) {
         ));
     }
     extracted.files.insert(file.to_owned(), text.into_bytes());
+    extracted.origins.insert(file.to_owned(), chosen_match.candidate.path.clone());
 }
 
 /// Returns the workspace paths of the other Rust files that share a folder with a selected file.
@@ -209,86 +276,11 @@ fn sibling_files(chosen: &[&Match<'_>], others: &BTreeSet<String>) -> Vec<String
     for other in others {
         let (folder, name) = other.rsplit_once('/').unwrap_or(("", other));
         if let Some(workspace_folder) = folders.get(folder) {
+            let name: String = name.chars().map(names::sanitize_char).collect();
             siblings.push(format!("{workspace_folder}/{name}"));
         }
     }
     siblings
-}
-
-/// Finds the workspace files that best match a candidate.
-fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -> Vec<Match<'a>> {
-    let mut components: Vec<String> =
-        candidate.path.iter().map(|part| part.to_lowercase()).collect();
-    if let Some(name) = components.last_mut() {
-        *name = names::canonical_name(name);
-    }
-
-    let mut matches = Vec::new();
-    for file in student_files.files() {
-        let pairs = components.iter().rev().zip(file.rsplit('/'));
-        let matched_components = pairs.take_while(|(left, right)| left == right).count();
-        let is_full_match = matched_components == file.split('/').count();
-        matches.push(Match { file, candidate, matched_components, is_full_match });
-    }
-
-    // A file in `labs/projects/NAME` matches no file of another project, because students' own
-    // projects may use the same file names.
-    if let Some([.., folder]) =
-        components.windows(3).rfind(|names| names[..2] == ["labs", "projects"])
-    {
-        matches.retain(|found| project_of_file(found.file).is_none_or(|name| name == folder));
-    }
-
-    // Keep the longest matches. At least the file name must match.
-    let longest = matches.iter().map(|found| found.matched_components).fold(1, usize::max);
-    matches.retain(|found| found.matched_components == longest);
-    if matches.len() < 2 {
-        return matches;
-    }
-
-    // Break a tie with the file's region markers, which name its part.
-    let (text, _) = source_text::decode(&candidate.bytes);
-    let marked_files: Vec<&str> = student_files
-        .all()
-        .filter(|part| text.contains(&format!("// region {}:", part.lab)))
-        .flat_map(|part| part.files.iter().map(String::as_str))
-        .collect();
-    let marked: Vec<Match<'a>> =
-        matches.iter().filter(|found| marked_files.contains(&found.file)).copied().collect();
-    if marked.len() == 1 { marked } else { matches }
-}
-
-/// Removes the candidates that match several files, and adds a note about each.
-fn without_ambiguous<'a>(matches: &[Match<'a>], notes: &mut Vec<String>) -> Vec<Match<'a>> {
-    let mut unique = Vec::new();
-    for same_candidate in
-        matches.chunk_by(|left, right| std::ptr::eq(left.candidate, right.candidate))
-    {
-        match same_candidate {
-            [only] => unique.push(*only),
-            _ => notes.push(format!(
-                "{} was ignored, because it could be {}. Submit it again inside its folder.",
-                same_candidate[0].display_path(),
-                same_candidate.iter().map(|found| found.file).collect::<Vec<_>>().join(" or ")
-            )),
-        }
-    }
-    unique
-}
-
-/// Removes kit files that happen to have the same name as a student file.
-fn without_kit_files(mut matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
-    let has_folders = matches.iter().any(|found| found.matched_components > 1);
-    let is_workspace = matches.iter().any(|found| found.is_full_match);
-    matches.retain(|found| {
-        // In a workspace, check the whole path and not only the unmatched part. Every package has
-        // a `src` folder, so a match of that name means nothing.
-        let folders = if is_workspace { &found.candidate.path } else { found.root() };
-        let is_in_kit =
-            folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
-        found.is_full_match || !has_folders || !is_in_kit
-    });
-    matches
 }
 
 /// Returns the roots of all trees: the most recently submitted first, then by completeness, then by
@@ -337,7 +329,7 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
     let mut copies_by_trees: BTreeMap<Vec<&[String]>, Vec<Duplicate<'_>>> = BTreeMap::new();
     for &chosen_match in chosen {
         let is_different_copy = |other: &&Match<'_>| {
-            other.file == chosen_match.file && other.candidate.bytes != chosen_match.candidate.bytes
+            other.file == chosen_match.file && other.text() != chosen_match.text()
         };
         let others: Vec<&Match<'_>> = matches.iter().filter(is_different_copy).collect();
         if !others.is_empty() {
@@ -377,6 +369,7 @@ fn anomaly_note(anomaly: Anomaly, count: usize, first: &str) -> String {
         Anomaly::SpecialFile => "is neither a file nor a folder and was ignored",
         Anomaly::OutsideArchive => "points outside the archive and was read as if it were inside",
         Anomaly::Submodule => "is a git submodule and was ignored",
+        Anomaly::DeepArchive => "is an archive inside two others and was ignored",
     };
     match count {
         1 => format!("{first} {description}."),

@@ -2,13 +2,13 @@
 //!
 //! A *class* is the folder or archive with all submissions, and an *entry* is a file or folder at
 //! its top level, usually one student's work. An entry consists of *pieces*, which say where its
-//! bytes are: one path on disk, or one piece for each of its files in an archive. This module also
-//! tells a class from a single student's work, since either may be passed to the grader.
+//! bytes are: one path on disk, or one piece for each of its files in an archive.
 
 use super::archives::{self, ArchiveFormat, HEADER_BYTES};
-use super::folder::{Folder, Kind};
-use super::input::{Input, Origin};
-use super::{Location, Piece, names, platforms, tar_archive, zip_archive};
+use super::folder::{self, Folder, Kind};
+use super::input::{Input, MAX_ZIP_ENTRIES, Origin};
+use super::submission::{Location, Piece};
+use super::{gradescope, names, platforms, repository, tar_archive, zip_archive};
 use anyhow::{Context, anyhow, bail};
 use flate2::read::MultiGzDecoder;
 use std::collections::BTreeMap;
@@ -20,23 +20,13 @@ use std::sync::Arc;
 /// Maximum size of a class delivered as a compressed tar archive, which is unpacked to an anonymous
 /// temporary file.
 const MAX_CLASS_BYTES: u64 = 8 * 1024 * 1024 * 1024;
-/// Entries indicating that a folder is a single student's work rather than a class.
-const SUBMISSION_MARKERS: [&str; 9] = [
-    "raft",
-    "kvserver",
-    "kvclient",
-    "src",
-    "core",
-    "cargo.toml",
-    "objects",
-    "refs",
-    super::numbered::SETTINGS_FILE,
-];
 /// The folder that holds an exam's vendored crates, next to the students' folders.
 pub(crate) const CRATES_DIR: &str = "crates";
 /// Files and folders in a class's archive that never contain students' work.
 const SKIPPED_NAMES: [&str; 3] = ["__MACOSX", "target", ".DS_Store"];
-/// Course files that may be stored next to the submissions.
+/// The files by which a grades folder among the submissions is recognized.
+const GRADES_FILES: [&str; 2] = ["run.json", "grades.json"];
+/// Files of the course or the operating system that may be stored next to the submissions.
 const COURSE_FILES: [&str; 10] = [
     "class.csv",
     "times.csv",
@@ -47,7 +37,7 @@ const COURSE_FILES: [&str; 10] = [
     "results.json",
     "thumbs.db",
     "desktop.ini",
-    CRATES_DIR,
+    "__macosx",
 ];
 
 /// A folder or file in a class.
@@ -61,10 +51,22 @@ pub(super) struct Entry {
 /// Returns the entries of a folder.
 pub(super) fn in_folder(path: &Path, notes: &mut Vec<String>) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::new();
-    for (name, kind) in Folder::open(path)?.entries()? {
+    for (disk_name, kind) in Folder::open(path)?.entries()? {
+        let name = names::decode(&disk_name);
         let is_folder = match kind {
+            Kind::Folder
+                if GRADES_FILES.iter().all(|file| path.join(&disk_name).join(file).is_file()) =>
+            {
+                notes.push(format!(
+                    "{} was taken for a grades folder and ignored.",
+                    names::display_name(&name)
+                ));
+                continue;
+            }
             Kind::Folder => true,
             Kind::File => false,
+            // The class list and the rubric are read through links.
+            Kind::Link if is_course_file(&name) => false,
             Kind::Link => {
                 notes.push(format!("{} is a link and was ignored.", names::display_name(&name)));
                 continue;
@@ -72,7 +74,7 @@ pub(super) fn in_folder(path: &Path, notes: &mut Vec<String>) -> io::Result<Vec<
             Kind::Other => continue,
         };
         let file = if is_folder { String::new() } else { name.clone() };
-        let pieces = vec![Piece { name: file, location: Location::Disk(path.join(&name)) }];
+        let pieces = vec![Piece { name: file, location: Location::Disk(path.join(disk_name)) }];
         entries.push(Entry { name, is_folder, pieces });
     }
     Ok(entries)
@@ -98,6 +100,9 @@ pub(super) fn in_archive(path: &Path, origin: Origin) -> anyhow::Result<Option<V
         }
         Some(ArchiveFormat::Zip) => {
             let archive = Arc::new(input.unzip(origin).map_err(|error| io_error(&error))?);
+            if origin == Origin::Student && archive.len() >= MAX_ZIP_ENTRIES {
+                bail!("{display_path} has too many files");
+            }
             let mut pieces = Vec::new();
             for index in 0..archive.len() {
                 let name =
@@ -159,84 +164,77 @@ fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
         .collect()
 }
 
-/// Returns whether these entries are the work of one student, not a class.
-pub(super) fn is_single_submission(entries: &[Entry]) -> bool {
-    let mut names = entries.iter().map(|entry| entry.name.to_lowercase());
-    if names.any(|name| SUBMISSION_MARKERS.contains(&name.as_str())) {
-        return true;
+/// Returns the path of a single file or folder that is not inside an archive.
+pub(super) fn disk_path(pieces: &[Piece]) -> Option<&Path> {
+    match pieces {
+        [Piece { location: Location::Disk(path), .. }] => Some(path),
+        _ => None,
     }
-
-    // Loose source files count only if there are at least as many as folders and archives. A stray
-    // one next to thirty students does not turn the class into one submission.
-    let source_count = entries.iter().filter(|entry| is_loose_source(entry)).count();
-    let student_count = entries
-        .iter()
-        .filter(|entry| entry.is_folder || archives::extension_len(&entry.name).is_some())
-        .count();
-    source_count > 0 && source_count >= student_count
 }
 
-/// Returns whether an entry is a source file whose name no platform has written.
-fn is_loose_source(entry: &Entry) -> bool {
-    let name = entry.name.to_lowercase();
-    !entry.is_folder
-        && (name.ends_with(".rs") || name == "raft.py")
-        && platforms::parse(&entry.name, entry.is_folder).is_plain()
+/// Returns whether this is Gradescope's list of submissions.
+pub(super) fn is_metadata(entry: &Entry) -> bool {
+    entry.name.eq_ignore_ascii_case(gradescope::FILE)
 }
 
-/// Returns whether these entries are one student's repository, although the workspace is not at its
-/// top. Instructors keep classes in repositories too, and those have a class's files or a student's
-/// repository in them.
-pub(super) fn is_student_repository(entries: &[Entry]) -> bool {
-    let shows_class = |entry: &Entry| {
-        let name = entry.name.to_lowercase();
-        ["class.csv", "times.csv", "rubric.toml"].contains(&name.as_str())
-            || (!is_auxiliary(entry) && is_repository(entry))
-    };
-    entries.iter().any(|entry| entry.name == ".git") && !entries.iter().any(shows_class)
+/// Returns whether a file is an archive, judging by its name or first bytes.
+pub(super) fn is_archive(entry: &Entry) -> bool {
+    if archives::is_document(&entry.name) {
+        return false;
+    }
+    archives::extension_len(&entry.name).is_some()
+        || disk_path(&entry.pieces).is_some_and(has_archive_header)
+}
+
+fn has_archive_header(path: &Path) -> bool {
+    let prefix =
+        folder::open(path).and_then(Input::new).and_then(|input| input.read_prefix(HEADER_BYTES));
+    prefix.is_ok_and(|prefix| archives::detect_format(&prefix).is_some())
 }
 
 /// Returns whether an entry is a repository on disk.
 pub(super) fn is_repository(entry: &Entry) -> bool {
-    match &entry.pieces[..] {
-        [Piece { location: Location::Disk(path), .. }] => super::repository::is_repository(path),
-        _ => false,
-    }
+    disk_path(&entry.pieces).is_some_and(repository::is_repository)
+}
+
+/// Returns whether a platform has written an entry's name.
+pub(super) fn has_platform_name(entry: &Entry) -> bool {
+    !platforms::parse(&entry.name, entry.is_folder).is_plain()
+}
+
+fn is_course_file(name: &str) -> bool {
+    COURSE_FILES.contains(&name.to_lowercase().as_str())
 }
 
 /// Returns whether an entry is hidden or belongs to the course, and so is not a submission.
 pub(super) fn is_auxiliary(entry: &Entry) -> bool {
-    entry.name.starts_with('.') || COURSE_FILES.contains(&entry.name.to_lowercase().as_str())
+    // Registrars enter `.` as the first name of a student who has only one name.
+    let is_hidden = entry.name.starts_with('.') && !entry.name.starts_with(". ");
+    is_hidden || is_course_file(&entry.name) || is_vendored_crates(entry)
 }
 
-/// Unwraps the class if an export or an archiver has nested it in another folder or archive.
-pub(super) fn unwrap_class(entries: Vec<Entry>) -> Vec<Entry> {
-    let mut level = entries.clone();
-    loop {
-        let mut others = level.iter().filter(|entry| !is_auxiliary(entry));
-        let (Some(entry), None) = (others.next(), others.next()) else {
-            // A single-student class whose submission has several folders is not unwrapped.
-            return if is_single_submission(&level) || level.is_empty() { entries } else { level };
-        };
+/// Returns whether `cargo vendor` wrote a folder. A team may be called `crates` too.
+fn is_vendored_crates(entry: &Entry) -> bool {
+    entry.name.eq_ignore_ascii_case(CRATES_DIR)
+        && children(entry)
+            .iter()
+            .any(|package| children(package).iter().any(|file| file.name == ".cargo-checksum.json"))
+}
 
-        // Descend into the only entry, unless it is one student's work.
-        match inner_entries(entry) {
-            Some(inner) if !is_single_submission(&inner) && !is_student_repository(&inner) => {
-                level = inner
-            }
-            _ => return entries,
-        }
+/// Returns the entries inside a folder. Anything else has none.
+pub(super) fn children(entry: &Entry) -> Vec<Entry> {
+    if !entry.is_folder {
+        return Vec::new();
     }
+    inner_entries(entry, &mut Vec::new()).unwrap_or_default()
 }
 
 /// Returns the entries inside a folder or an archive; `None` if they cannot be listed.
-fn inner_entries(entry: &Entry) -> Option<Vec<Entry>> {
-    match &entry.pieces[..] {
-        [Piece { location: Location::Disk(path), .. }] if entry.is_folder => {
-            in_folder(path, &mut Vec::new()).ok()
-        }
-        [Piece { location: Location::Disk(path), .. }] => in_archive(path, Origin::Student).ok()?,
-        pieces if entry.is_folder => Some(group_pieces(pieces.to_vec())),
-        _ => None,
+pub(super) fn inner_entries(entry: &Entry, notes: &mut Vec<String>) -> Option<Vec<Entry>> {
+    match disk_path(&entry.pieces) {
+        Some(path) if entry.is_folder => in_folder(path, notes).ok(),
+        Some(path) => in_archive(path, Origin::Student).ok()?,
+        None if entry.is_folder => Some(group_pieces(entry.pieces.clone())),
+        None => None,
     }
 }

@@ -11,9 +11,8 @@ use super::archived_git::ArchivedGit;
 use super::archives;
 use super::input::Input;
 use super::names::{self, SplitPath};
-use super::numbered::{self, NumberedAttempts};
+use super::numbered::{self, Attempt, NumberedAttempts};
 use labs::files::Files;
-use labs::graded::source_text;
 use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -42,14 +41,8 @@ const MAX_KIT_BYTES: u64 = 64 * 1024 * 1024;
 const SKIPPED_FOLDERS: [&str; 7] =
     ["target", "vendor", labs::files::COPIES_DIR, ".git", "__macosx", "node_modules", ".svn"];
 
-fn is_skipped_folder(name: &str) -> bool {
+pub(super) fn is_skipped_folder(name: &str) -> bool {
     SKIPPED_FOLDERS.contains(&name.to_lowercase().as_str())
-}
-
-/// Returns whether a file mentions the kit's Python module, as every core in Python does.
-fn uses_python_kit(candidate: &Candidate) -> bool {
-    let (text, _) = source_text::decode(&candidate.bytes);
-    text.contains("raftkit")
 }
 
 /// A candidate student file.
@@ -71,6 +64,7 @@ pub(super) enum Anomaly {
     SpecialFile,
     OutsideArchive,
     Submodule,
+    DeepArchive,
 }
 
 /// The unusual entries of one kind.
@@ -88,8 +82,6 @@ pub(super) struct Collector {
     /// The paths of other Rust files.
     pub(super) other_files: BTreeSet<String>,
     pub(super) anomalies: BTreeMap<Anomaly, AnomalyCount>,
-    /// Notes for the student and the instructor.
-    pub(super) notes: Vec<String>,
     /// Reasons why a submitted file may be missing.
     pub(super) read_errors: Vec<String>,
     /// The piece that is being read.
@@ -103,8 +95,10 @@ pub(super) struct Collector {
     /// The numbered attempts, such as the folders `1` and `2`, that have been found.
     pub(super) attempts: NumberedAttempts,
     /// The attempt to read, if the others are to be skipped.
-    pub(super) only_attempt: Option<u64>,
-    /// The usage so far of [`MAX_KIT_BYTES`], [`MAX_ENTRIES`] and [`MAX_SKIPPED_BYTES`].
+    pub(super) only_attempt: Option<Attempt>,
+    /// The usage so far of [`MAX_CANDIDATES`], [`MAX_KIT_BYTES`], [`MAX_ENTRIES`] and
+    /// [`MAX_SKIPPED_BYTES`].
+    source_count: usize,
     kit_bytes: u64,
     entries: usize,
     unpacked_bytes: u64,
@@ -145,7 +139,6 @@ impl Collector {
             candidates: Vec::new(),
             other_files: BTreeSet::new(),
             anomalies: BTreeMap::new(),
-            notes: Vec::new(),
             read_errors: Vec::new(),
             piece_number: 0,
             git: None,
@@ -153,34 +146,12 @@ impl Collector {
             kit_sources: None,
             attempts: NumberedAttempts::default(),
             only_attempt: None,
+            source_count: 0,
             kit_bytes: 0,
             entries: 0,
             unpacked_bytes: 0,
             unpack,
         }
-    }
-
-    /// Returns whether the submission contains a student-designed core, in which case the usual
-    /// Raft files are ignored.
-    pub(super) fn has_own_core(&self) -> bool {
-        let is_own_core =
-            |name: &String| OWN_CORE.ends_with(&format!("/{}", names::canonical_name(name)));
-        self.candidates.iter().any(|candidate| candidate.path.last().is_some_and(is_own_core))
-    }
-
-    /// Removes the files that only have the name of a core in Python, such as a Rust student's
-    /// script. Returns whether a core remains.
-    pub(super) fn retain_python_cores(&mut self) -> bool {
-        let has_name = |candidate: &Candidate| {
-            let name = candidate.path.last().map(|name| names::canonical_name(name));
-            name.is_some_and(|name| PYTHON_CORE.ends_with(&format!("/{name}")))
-        };
-        self.candidates.retain(|candidate| {
-            !has_name(candidate)
-                || candidate.path.join("/").ends_with(PYTHON_CORE)
-                || uses_python_kit(candidate)
-        });
-        self.candidates.iter().any(has_name)
     }
 
     /// Records why a file may be missing.
@@ -224,10 +195,7 @@ impl Collector {
         if is_folder || components.iter().any(|part| is_skipped_folder(part)) {
             return FileHandling::Skip;
         }
-        let attempt = numbered::attempt_of(&components);
-        if let (Some(wanted), Some(attempt)) = (self.only_attempt, attempt)
-            && attempt != wanted
-        {
+        if self.only_attempt.is_some_and(|attempt| attempt.excludes(&components)) {
             return FileHandling::Skip;
         }
 
@@ -235,21 +203,22 @@ impl Collector {
             self.record_anomaly(Anomaly::OutsideArchive, path);
         }
         if self.student_file_names.contains(&names::canonical_name(name)) {
-            self.attempts.found.insert(attempt);
+            self.attempts.add_lab_file(&components);
             return FileHandling::Source;
         }
         if name.to_lowercase().ends_with(".rs") && self.other_files.len() < MAX_OTHER_FILES {
             self.other_files.insert(components.join("/"));
         }
-        self.classify_other(name, depth)
+        self.classify_other(path, name, depth)
     }
 
     /// Returns how to handle a file that does not have the name of a student file.
-    fn classify_other(&self, name: &str, depth: usize) -> FileHandling {
-        if archives::extension_len(name).is_some()
-            && depth < MAX_ARCHIVE_DEPTH
-            && !name.starts_with('.')
-        {
+    fn classify_other(&mut self, path: &str, name: &str, depth: usize) -> FileHandling {
+        if archives::extension_len(name).is_some() && !name.starts_with('.') {
+            if depth >= MAX_ARCHIVE_DEPTH {
+                self.record_anomaly(Anomaly::DeepArchive, path);
+                return FileHandling::Skip;
+            }
             FileHandling::Archive
         } else if name == numbered::SETTINGS_FILE {
             FileHandling::Settings
@@ -294,10 +263,7 @@ impl Collector {
             FileHandling::Source => self.read_source(path, reader),
             FileHandling::KitSource => self.read_kit_source(path, reader),
             FileHandling::Settings => {
-                let settings =
-                    serde_json::from_reader::<_, serde_json::Value>(reader.take(MAX_SOURCE_BYTES));
-                self.attempts.active =
-                    settings.ok().and_then(|settings| settings["active_version"].as_u64());
+                self.attempts.read_settings(path, reader.take(MAX_SOURCE_BYTES))
             }
             FileHandling::History => {
                 if let Some(git) = &mut self.git {
@@ -312,7 +278,12 @@ impl Collector {
     fn read_archive(&mut self, path: &str, reader: &mut dyn Read, depth: usize) {
         let max_bytes =
             if depth == 0 { MAX_SUBMISSION_ARCHIVE_BYTES } else { MAX_NESTED_ARCHIVE_BYTES };
-        match Input::copy_of(reader, max_bytes) {
+        let mut metered = self.metered_reader(reader);
+        let copy = Input::copy_of(&mut metered, max_bytes);
+        if self.track_unpacked(&metered, path) {
+            return;
+        }
+        match copy {
             Ok(Some(input)) => self.read_file(path, input, depth),
             Ok(None) => {
                 let problem = format!(
@@ -342,7 +313,8 @@ impl Collector {
     /// Stores a file that has the same name as a student file.
     pub(super) fn read_source(&mut self, path: &str, reader: &mut dyn Read) {
         let mut bytes = Vec::new();
-        if self.candidates.len() >= MAX_CANDIDATES {
+        self.source_count += 1;
+        if self.source_count > MAX_CANDIDATES {
             self.record_read_error(format!(
                 "More than {MAX_CANDIDATES} files have the same name as a lab file. The rest were \
                  ignored."
@@ -383,14 +355,19 @@ impl Collector {
     /// Wraps a reader to limit how much data is decompressed and skipped across all archives in the
     /// submission.
     pub(super) fn metered_reader<'a>(&mut self, reader: &'a mut dyn Read) -> MeteredReader<'a> {
-        MeteredReader { reader, remaining: MAX_SKIPPED_BYTES.saturating_sub(self.unpacked_bytes) }
+        MeteredReader {
+            reader,
+            used: 0,
+            remaining: MAX_SKIPPED_BYTES.saturating_sub(self.unpacked_bytes),
+        }
     }
 
-    /// Records how much a [`MeteredReader`] has `remaining` after reading the archive at `path`.
+    /// Records how much a [`MeteredReader`] has read from the archive at `path`.
     /// Returns whether the limit has been reached, and if so records an error.
-    pub(super) fn track_unpacked(&mut self, remaining: u64, path: &str) -> bool {
-        self.unpacked_bytes = MAX_SKIPPED_BYTES - remaining;
-        if remaining == 0 {
+    pub(super) fn track_unpacked(&mut self, reader: &MeteredReader<'_>, path: &str) -> bool {
+        self.unpacked_bytes += reader.used;
+        let is_exhausted = self.unpacked_bytes >= MAX_SKIPPED_BYTES;
+        if is_exhausted && reader.used > 0 {
             self.record_read_error(format!(
                 "{} contains more than {} GiB of data, and the rest was not read. Submit it again \
                  without the `target` folder.",
@@ -398,14 +375,15 @@ impl Collector {
                 MAX_SKIPPED_BYTES >> 30
             ));
         }
-        remaining == 0
+        is_exhausted
     }
 }
 
 /// A reader that fails after a maximum number of bytes.
 pub(super) struct MeteredReader<'a> {
     reader: &'a mut dyn Read,
-    pub(super) remaining: u64,
+    used: u64,
+    remaining: u64,
 }
 
 impl Read for MeteredReader<'_> {
@@ -415,6 +393,7 @@ impl Read for MeteredReader<'_> {
         }
         let max_bytes = buffer.len().min(usize::try_from(self.remaining).unwrap_or(usize::MAX));
         let count = self.reader.read(&mut buffer[..max_bytes])?;
+        self.used += count as u64;
         self.remaining -= count as u64;
         Ok(count)
     }

@@ -4,14 +4,19 @@
 //! folders (*entries*) are grouped by the student that their names identify. Each student's latest
 //! upload becomes a `Submission`, which gets a unique ID.
 
-use super::archives::{self, HEADER_BYTES};
-use super::class_entries::{self, Entry, is_auxiliary, is_repository};
-use super::input::{Input, Origin};
+use super::class_entries::{
+    self, Entry, disk_path, is_archive, is_auxiliary, is_metadata, is_repository,
+};
+use super::input::Origin;
 use super::names::{self, Ids};
 use super::platforms::{self, Affixes, ParsedName};
-use super::{Location, Piece, Platform, Submission, TimeSource, folder, gradescope, repository};
+use super::submission::{
+    Identity, Location, Piece, Platform, Submission, SupersededUpload, TimeSource,
+};
+use super::{archives, folder, gradescope, layout, repository};
 use crate::naming::normalize;
 use anyhow::{Context, anyhow, bail};
+use jiff::tz::TimeZone;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::path::Path;
@@ -22,7 +27,7 @@ use std::time::SystemTime;
 pub struct ClassContents {
     /// The submissions, by ID.
     pub submissions: Vec<Submission>,
-    /// Notes about entries that were ignored or are not submissions.
+    /// Notes about entries that were ignored, and about guesses made from their names.
     pub notes: Vec<String>,
 }
 
@@ -45,11 +50,11 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
             )
         })?
     };
-    if is_one_repository(&entries) || class_entries::is_single_submission(&entries) {
+    let Some(entries) = layout::find_students(entries, &mut notes) else {
         return Ok(ClassContents { submissions: vec![Submission::from_path(class)], notes });
-    }
+    };
 
-    let mut contents = collect_submissions(class, class_entries::unwrap_class(entries), notes);
+    let mut contents = collect_submissions(class, entries, notes);
     if contents.submissions.is_empty() {
         let first_note = contents.notes.first().map(|note| format!(" {note}")).unwrap_or_default();
         bail!(
@@ -62,14 +67,33 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
     Ok(contents)
 }
 
-/// Returns whether these are the entries of one student's repository rather than of a class.
-fn is_one_repository(entries: &[Entry]) -> bool {
-    let students = entries
-        .iter()
-        .filter(|entry| !is_auxiliary(entry) && (entry.is_folder || is_archive(entry)));
-    class_entries::is_student_repository(entries)
-        && students.count() < 2
-        && class_entries::unwrap_class(entries.to_vec()).iter().any(|entry| entry.name == ".git")
+impl Submission {
+    /// Creates a submission from a folder, an archive or a repository that is not part of a class.
+    /// Its name becomes the ID.
+    pub fn from_path(path: &Path) -> Submission {
+        let file =
+            path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let name = names::strip_archive_extension(&file);
+        Submission {
+            id: Ids::default().assign(&[name]),
+            path: path.to_owned(),
+            submitters: vec![Identity { identifiers: vec![name.to_owned()] }],
+            submitted_at: repository::last_commit_time(path),
+            time_source: TimeSource::Commit,
+            local_time: None,
+            marked_late: false,
+            number: 0,
+            may_be_forged: false,
+            platform: Platform::Plain,
+            flags: Vec::new(),
+            platform_name: file.clone(),
+            pieces: vec![Piece {
+                name: if path.is_dir() { String::new() } else { file.clone() },
+                location: Location::Disk(path.to_owned()),
+            }],
+            superseded: Vec::new(),
+        }
+    }
 }
 
 /// Groups the entries of a class by student.
@@ -78,8 +102,14 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
 
     // Gradescope lists the submitters and times in a separate file.
     let metadata = entries.iter().find(|entry| is_metadata(entry));
-    let metadata = metadata.and_then(|entry| read_text(entry.pieces.first()?));
-    let mut metadata_by_folder = metadata.map(|text| gradescope::read(&text)).unwrap_or_default();
+    let text = metadata.and_then(|entry| read_text(entry.pieces.first()?));
+    let mut metadata_by_folder = text.map(|text| gradescope::read(&text)).unwrap_or_default();
+    if metadata.is_some() && metadata_by_folder.is_empty() {
+        notes.push(format!(
+            "Cannot read any submitters or times from {}. Export the submissions again.",
+            gradescope::FILE
+        ));
+    }
 
     let mut submissions = Vec::new();
     for entries in group_by_student(entries, &mut notes) {
@@ -100,6 +130,7 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
         submissions.push(submission);
     }
     assign_ids(&mut submissions);
+    notes.extend(shortened_names_note(&submissions));
 
     let missing_folders: BTreeSet<String> =
         metadata_by_folder.into_keys().map(|folder| names::display_name(&folder)).collect();
@@ -111,6 +142,20 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
         ));
     }
     ClassContents { submissions, notes }
+}
+
+/// Says that a part of the names was taken for the assignment's name.
+fn shortened_names_note(submissions: &[Submission]) -> Option<String> {
+    let mut plain = submissions.iter().filter(|submission| submission.platform.uses_commits());
+    plain.find_map(|submission| {
+        let [short, full] = &submission.submitters.first()?.identifiers[..] else { return None };
+        Some(format!(
+            "The text that most submissions' names share was left out: for example, {} was read \
+             as {}.",
+            names::display_name(full),
+            names::display_name(short)
+        ))
+    })
 }
 
 /// Gives every submission a unique ID.
@@ -160,20 +205,25 @@ fn assign_id(
     // hash of the name. If only the second one did, a later submission could take over another
     // student's ID, and with it their grades.
     let is_shared = name_counts.get(&base).is_some_and(|count| *count > 1);
+    if is_shared && submission.platform == Platform::Blackboard {
+        // The logins may differ before their last `_`.
+        let login = platforms::parse_without_canvas(&submission.platform_name, false).key;
+        if names::to_id(&login) != base {
+            return ids.assign(&[&names::with_suffix(&base, &short_hash(&login))]);
+        }
+    }
     match name_and_number(submission) {
         Some((_, number)) if is_shared => ids.assign(&[&names::with_suffix(&base, number)]),
         Some((name, number)) => ids.assign(&[&name, &names::with_suffix(&name, number)]),
         None if is_shared => {
-            let hash = xxhash_rust::xxh3::xxh3_64(normalize(&words.join("/")).as_bytes());
-            ids.assign(&[&names::with_suffix(&base, &format!("{:05x}", hash & 0xf_ffff))])
+            ids.assign(&[&names::with_suffix(&base, &short_hash(&words.join("/")))])
         }
         None => ids.assign(&words),
     }
 }
 
-/// Returns whether this is Gradescope's list of submissions.
-fn is_metadata(entry: &Entry) -> bool {
-    entry.name.eq_ignore_ascii_case(gradescope::FILE)
+fn short_hash(name: &str) -> String {
+    format!("{:05x}", xxhash_rust::xxh3::xxh3_64(normalize(name).as_bytes()) & 0xf_ffff)
 }
 
 /// Returns a note about a course file that is in the wrong place.
@@ -192,19 +242,16 @@ fn misplaced_file_note(class: &Path, entry: &Entry) -> Option<String> {
     if is_read {
         return None;
     }
+    if !class.is_dir() {
+        return Some(format!(
+            "{name} is in an archive and is ignored; extract it, and pass it with {option}."
+        ));
+    }
     Some(format!(
         "{name} is in a subfolder of {} and is ignored; move it to the top level of the folder \
          being graded, or pass it with {option}.",
         class.display()
     ))
-}
-
-/// Returns the path of a single file or folder that is not inside an archive.
-fn disk_path(pieces: &[Piece]) -> Option<&Path> {
-    match pieces {
-        [Piece { location: Location::Disk(path), .. }] => Some(path),
-        _ => None,
-    }
 }
 
 /// An entry of a class, with the information in its name.
@@ -222,15 +269,40 @@ struct StudentKey {
     key: String,
 }
 
+/// Parses the names of the entries that do not belong to the course.
+fn parse_names(entries: Vec<Entry>) -> Vec<ParsedEntry> {
+    let mut parsed_entries = Vec::new();
+    for entry in entries.into_iter().filter(|entry| !is_auxiliary(entry) && !is_metadata(entry)) {
+        let parsed = platforms::parse(&entry.name, entry.is_folder);
+        parsed_entries.push(ParsedEntry { parsed, entry });
+    }
+
+    // Canvas gives every file its own number, so it has not written both `lab_2_2026_alice` and
+    // `lab_2_2026_bob`.
+    let mut files_by_number: BTreeMap<(String, u64), BTreeSet<String>> = BTreeMap::new();
+    for ParsedEntry { parsed, .. } in &parsed_entries {
+        if parsed.platform == Platform::Canvas && !parsed.may_be_forged {
+            let file = names::strip_archive_extension(&parsed.file).to_owned();
+            files_by_number.entry((parsed.key.clone(), parsed.number)).or_default().insert(file);
+        }
+    }
+    // If only some numbers repeat, staff have copied a file of a real download.
+    if files_by_number.values().all(|files| files.len() > 1) {
+        for ParsedEntry { parsed, entry } in &mut parsed_entries {
+            if files_by_number.contains_key(&(parsed.key.clone(), parsed.number)) {
+                *parsed = platforms::parse_without_canvas(&entry.name, entry.is_folder);
+            }
+        }
+    }
+    parsed_entries
+}
+
 /// Groups the entries by student.
 fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<ParsedEntry>> {
+    let entries = parse_names(entries);
     let affixes = common_affixes(&entries);
     let mut students: BTreeMap<StudentKey, Vec<ParsedEntry>> = BTreeMap::new();
-    for entry in entries {
-        if is_auxiliary(&entry) || is_metadata(&entry) {
-            continue;
-        }
-        let mut parsed = platforms::parse(&entry.name, entry.is_folder);
+    for ParsedEntry { mut parsed, entry } in entries {
         if parsed.is_plain() && !entry.is_folder && !is_archive(&entry) {
             let advice = if entry.name.ends_with(".bundle") {
                 " Unpack a git bundle with `git clone`."
@@ -268,7 +340,7 @@ fn latest_submission(
     notes: &mut Vec<String>,
 ) -> Submission {
     entries.sort_by_cached_key(|ParsedEntry { parsed, entry }| {
-        (parsed.submitted_at, parsed.number, modified_time(entry), entry.name.clone())
+        (parsed.local_time, parsed.number, modified_time(entry), entry.name.clone())
     });
 
     // Separate the last entry, and those that were uploaded with it, from the earlier ones.
@@ -279,8 +351,12 @@ fn latest_submission(
         entries.into_iter().partition(|ParsedEntry { parsed, entry }| {
             is_same_upload(parsed, &last) || entry.name == last_name
         });
-    if !earlier.is_empty() {
-        notes.push(superseded_note(&last, &last_name, &earlier));
+    let superseded: Vec<_> = earlier.into_iter().map(|entry| supersede(entry, &last)).collect();
+    if !superseded.is_empty() {
+        notes.push(superseded_note(&last_name, &superseded));
+    }
+    if last.platform == Platform::Canvas {
+        notes.extend(combined_note(&latest));
     }
 
     let path = match &latest[..] {
@@ -298,31 +374,64 @@ fn latest_submission(
         last.number
     };
 
-    // Give each file the name that the student chose, without the platform's additions.
-    let mut pieces = Vec::new();
-    for ParsedEntry { parsed, entry } in latest {
-        for mut piece in entry.pieces {
-            if !entry.is_folder && !parsed.file.is_empty() {
-                piece.name.clone_from(&parsed.file);
-            }
-            pieces.push(piece);
-        }
-    }
-
-    Submission {
+    let mut submission = Submission {
         id: String::new(),
         path,
         submitters: vec![last.submitter],
-        submitted_at: last.submitted_at,
+        submitted_at: None,
         time_source: TimeSource::Platform,
+        local_time: last.local_time,
         marked_late: last.late,
         number,
         may_be_forged: last.may_be_forged,
         platform: last.platform,
         flags: Vec::new(),
         platform_name: last_name,
-        pieces,
+        pieces: latest.into_iter().flat_map(into_pieces).collect(),
+        superseded,
+    };
+    submission.set_zone(&TimeZone::system());
+    submission
+}
+
+/// Returns an entry's pieces. A file gets the name that the student chose, without the platform's
+/// additions.
+fn into_pieces(ParsedEntry { parsed, mut entry }: ParsedEntry) -> Vec<Piece> {
+    if !entry.is_folder && !parsed.file.is_empty() {
+        for piece in &mut entry.pieces {
+            piece.name.clone_from(&parsed.file);
+        }
     }
+    entry.pieces
+}
+
+fn supersede(earlier: ParsedEntry, last: &ParsedName) -> SupersededUpload {
+    let ParsedName { local_time, number, .. } = earlier.parsed;
+    let is_known_older = (local_time.is_some() && local_time < last.local_time)
+        || (1..last.number).contains(&number);
+    SupersededUpload {
+        name: earlier.entry.name.clone(),
+        is_known_older,
+        pieces: into_pieces(earlier),
+    }
+}
+
+/// Says that several archives or folders were taken for one student's. Canvas's pattern also fits
+/// names such as `lab_2_1234567_alice.zip`.
+fn combined_note(entries: &[ParsedEntry]) -> Option<String> {
+    let mut combined = BTreeSet::new();
+    for ParsedEntry { entry, .. } in entries {
+        if entry.is_folder || is_archive(entry) {
+            combined.insert(names::display_name(&entry.name));
+        }
+    }
+    if combined.len() < 2 {
+        return None;
+    }
+    Some(format!(
+        "{} were read as one student's uploads to Canvas. If they are not, rename them.",
+        names::list(&combined)
+    ))
 }
 
 fn modified_time(entry: &Entry) -> Option<SystemTime> {
@@ -335,24 +444,19 @@ fn is_same_upload(parsed: &ParsedName, last: &ParsedName) -> bool {
         Platform::Moodle => true,
         // Late and on-time files were not submitted together.
         Platform::Canvas => parsed.late == last.late,
-        Platform::Blackboard => parsed.submitted_at == last.submitted_at,
+        Platform::Blackboard | Platform::Brightspace => parsed.time_text == last.time_text,
         _ => false,
     }
 }
 
 /// Says that the `earlier` entries are ignored, and whether their order is a guess.
-fn superseded_note(last: &ParsedName, last_name: &str, earlier: &[ParsedEntry]) -> String {
-    let is_order_known = earlier.iter().all(|ParsedEntry { parsed, .. }| {
-        parsed.submitted_at.is_some_and(|time| Some(time) < last.submitted_at)
-            || parsed.number < last.number
-    });
-    let caveat = if is_order_known {
+fn superseded_note(last_name: &str, earlier: &[SupersededUpload]) -> String {
+    let caveat = if earlier.iter().all(|upload| upload.is_known_older) {
         ""
     } else {
         " That is judged by the files' dates and names, so delete the others if it is wrong."
     };
-    let earlier =
-        earlier.iter().map(|ParsedEntry { entry, .. }| names::display_name(&entry.name)).collect();
+    let earlier = earlier.iter().map(|upload| names::display_name(&upload.name)).collect();
     format!(
         "{} was used because it is newer than {}.{caveat}",
         names::display_name(last_name),
@@ -382,39 +486,23 @@ fn empty_submodules_note(class: &Path, submissions: &[Submission]) -> Option<Str
 }
 
 /// Finds the common prefix and suffix of names that match no platform's pattern.
-fn common_affixes(entries: &[Entry]) -> Affixes {
+fn common_affixes(entries: &[ParsedEntry]) -> Affixes {
     let mut names = Vec::new();
-    for entry in entries {
-        let parsed = platforms::parse(&entry.name, entry.is_folder);
+    for ParsedEntry { parsed, entry } in entries {
         let is_student = entry.is_folder || archives::extension_len(&entry.name).is_some();
-        if is_student && !is_auxiliary(entry) && parsed.platform == Platform::Plain {
+        if is_student && parsed.platform == Platform::Plain {
             names.push(parsed.submitter.identifiers[0].clone());
         }
     }
 
     // Two names with a common prefix may be a coincidence, unless they are repositories.
-    let has_naming_pattern =
-        names.len() > 2 || (names.len() == 2 && entries.iter().any(is_repository));
+    let has_naming_pattern = names.len() > 2
+        || (names.len() == 2 && entries.iter().any(|named| is_repository(&named.entry)));
     if has_naming_pattern {
         Affixes::from_names(&names.iter().map(String::as_str).collect::<Vec<_>>())
     } else {
         Affixes::default()
     }
-}
-
-/// Returns whether a file is an archive, judging by its name or first bytes.
-fn is_archive(entry: &Entry) -> bool {
-    if archives::is_document(&entry.name) {
-        return false;
-    }
-    archives::extension_len(&entry.name).is_some()
-        || disk_path(&entry.pieces).is_some_and(has_archive_header)
-}
-
-fn has_archive_header(path: &Path) -> bool {
-    let prefix =
-        folder::open(path).and_then(Input::new).and_then(|input| input.read_prefix(HEADER_BYTES));
-    prefix.is_ok_and(|prefix| archives::detect_format(&prefix).is_some())
 }
 
 /// Returns the text of a small file in a class.

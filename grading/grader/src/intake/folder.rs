@@ -19,7 +19,7 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
     let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     let parent =
         path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    Folder::open(parent)?.file(&name.to_string_lossy())
+    Folder::open(parent)?.file(name)
 }
 
 pub(super) use system::Folder;
@@ -28,9 +28,11 @@ pub(super) use system::Folder;
 mod system {
     use super::Kind;
     use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, openat, statat};
+    use std::ffi::{OsStr, OsString};
     use std::fs::File;
     use std::io;
     use std::os::fd::OwnedFd;
+    use std::os::unix::ffi::OsStrExt;
     use std::path::Path;
 
     /// An open folder. Entries are opened relative to it, one path component at a time, so no link
@@ -58,18 +60,23 @@ mod system {
             Ok(Folder(openat(CWD, path, OPEN_FLAGS, Mode::empty())?))
         }
 
-        pub(in crate::intake) fn folder(&self, name: &str) -> io::Result<Folder> {
-            Ok(Folder(openat(&self.0, name, OPEN_FLAGS | OFlags::NOFOLLOW, Mode::empty())?))
+        pub(in crate::intake) fn folder(&self, name: impl AsRef<Path>) -> io::Result<Folder> {
+            Ok(Folder(openat(
+                &self.0,
+                name.as_ref(),
+                OPEN_FLAGS | OFlags::NOFOLLOW,
+                Mode::empty(),
+            )?))
         }
 
         /// Opens a file. Does not block if the file has been replaced with a pipe.
-        pub(in crate::intake) fn file(&self, name: &str) -> io::Result<File> {
+        pub(in crate::intake) fn file(&self, name: impl AsRef<Path>) -> io::Result<File> {
             let flags = OFlags::RDONLY
                 | OFlags::NOFOLLOW
                 | OFlags::NONBLOCK
                 | OFlags::NOCTTY
                 | OFlags::CLOEXEC;
-            let file = File::from(openat(&self.0, name, flags, Mode::empty())?);
+            let file = File::from(openat(&self.0, name.as_ref(), flags, Mode::empty())?);
             if file.metadata()?.is_file() {
                 Ok(file)
             } else {
@@ -77,13 +84,12 @@ mod system {
             }
         }
 
-        /// Returns the entries, sorted by name. Names that are not UTF-8 are skipped, because all
-        /// course files have UTF-8 names.
-        pub(in crate::intake) fn entries(&self) -> io::Result<Vec<(String, Kind)>> {
+        /// Returns the entries, sorted by name.
+        pub(in crate::intake) fn entries(&self) -> io::Result<Vec<(OsString, Kind)>> {
             let mut entries = Vec::new();
             for entry in Dir::read_from(&self.0)? {
                 let entry = entry?;
-                let Ok(name) = entry.file_name().to_str() else { continue };
+                let name = OsStr::from_bytes(entry.file_name().to_bytes());
                 if name == "." || name == ".." {
                     continue;
                 }
@@ -106,6 +112,7 @@ mod system {
 #[cfg(not(unix))]
 mod system {
     use super::Kind;
+    use std::ffi::OsString;
     use std::fs::File;
     use std::io;
     use std::path::{Path, PathBuf};
@@ -135,7 +142,7 @@ mod system {
             Ok(Folder(path.to_owned()))
         }
 
-        pub(in crate::intake) fn folder(&self, name: &str) -> io::Result<Folder> {
+        pub(in crate::intake) fn folder(&self, name: impl AsRef<Path>) -> io::Result<Folder> {
             let path = self.0.join(name);
             if Folder::kind_of(&path)? == Kind::Folder {
                 Ok(Folder(path))
@@ -144,7 +151,7 @@ mod system {
             }
         }
 
-        pub(in crate::intake) fn file(&self, name: &str) -> io::Result<File> {
+        pub(in crate::intake) fn file(&self, name: impl AsRef<Path>) -> io::Result<File> {
             let path = self.0.join(name);
             if Folder::kind_of(&path)? == Kind::File {
                 File::open(path)
@@ -153,13 +160,11 @@ mod system {
             }
         }
 
-        pub(in crate::intake) fn entries(&self) -> io::Result<Vec<(String, Kind)>> {
+        pub(in crate::intake) fn entries(&self) -> io::Result<Vec<(OsString, Kind)>> {
             let mut entries = Vec::new();
             for entry in std::fs::read_dir(&self.0)? {
                 let entry = entry?;
-                if let Some(name) = entry.file_name().to_str() {
-                    entries.push((name.to_owned(), kind(entry.file_type()?)));
-                }
+                entries.push((entry.file_name(), kind(entry.file_type()?)));
             }
             entries.sort_by(|(left, _), (right, _)| left.cmp(right));
             Ok(entries)

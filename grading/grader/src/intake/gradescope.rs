@@ -10,7 +10,7 @@
 //!   :created_at: 2026-10-01 21:59:00.123456000 Z
 //! ```
 
-use super::Identity;
+use super::submission::Identity;
 use crate::dates::{self, ParsedDate};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -46,6 +46,9 @@ pub(super) fn read(text: &str) -> BTreeMap<String, FolderMetadata> {
         }
 
         let metadata = metadata_by_folder.entry(folder.to_owned()).or_default();
+        if section == "submitters" && line.starts_item {
+            metadata.submitters.push(Identity::default());
+        }
         match (section, line.key) {
             ("submitters", "name" | "sid" | "email") => metadata.add_identifier(line),
             // Older exports contain a serialized Ruby object here, with the time on a separate
@@ -88,9 +91,9 @@ impl Line<'_> {
 }
 
 impl FolderMetadata {
-    /// Adds a name, number or address to the current submitter, or starts a new one with it.
+    /// Adds a name, number or address to the current submitter.
     fn add_identifier(&mut self, line: Line<'_>) {
-        if line.starts_item || self.submitters.is_empty() {
+        if self.submitters.is_empty() {
             self.submitters.push(Identity::default());
         }
         if !line.value.is_empty()

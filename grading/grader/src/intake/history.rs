@@ -6,12 +6,13 @@
 //! and must not silently cost the student points.
 
 use super::archived_git::ArchivedGit;
-use super::collect::Collector;
+use super::extract::{Reader, check_superseded, extract};
+use super::extracted::ExtractedFiles;
+use super::flags::Flag;
 use super::git::RepositoryError;
 use super::repository::{self, Parents, Repository};
-use super::{
-    ExtractedFiles, Platform, Submission, SubmissionTime, TimeSource, choose, flags, lfs, unpack,
-};
+use super::submission::{Platform, Submission, SubmissionTime, TimeSource};
+use super::{history_flags, unpack};
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 
@@ -95,19 +96,20 @@ impl History {
         submission: &Submission,
         student_files: &StudentFiles,
     ) -> Result<Option<History>, RepositoryError> {
+        let graded = extract(submission, student_files);
         let mut collector = unpack::collector(student_files);
-        collector.git = Some(ArchivedGit::default());
+        collector.git = Some(ArchivedGit::around(graded.origins.into_values().collect()));
         for piece in &submission.pieces {
             unpack::read_piece(&mut collector, piece);
         }
-        let Some((repository, copy)) = collector.git.unwrap_or_default().open()? else {
+        let Some((refs, copy)) = collector.git.unwrap_or_default().finish()? else {
             return Ok(None);
         };
 
+        let repository = Repository::new(copy.path(), refs)?;
         let history = History { repository, submission: submission.clone(), _copy: Some(copy) };
         let committed = history.read(&history.repository.commit, student_files)?;
-        let is_graded = committed.review_reason.is_none()
-            && committed.files == super::extract(submission, student_files).files;
+        let is_graded = committed.review_reason.is_none() && committed.files == graded.files;
         if is_graded { Ok(Some(history)) } else { Ok(None) }
     }
 
@@ -134,8 +136,11 @@ impl History {
         commit: &str,
         student_files: &StudentFiles,
     ) -> Option<ExtractedFiles> {
+        let is_flagged = self.submission.flags.iter().any(Flag::is_about_missing_history);
         match self.read(commit, student_files) {
             Ok(files) if files.review_reason.is_none() => Some(files),
+            // One unreadable file must not hide the others unless staff know.
+            Ok(files) if !files.files.is_empty() && !is_flagged => Some(files),
             Ok(_) | Err(RepositoryError::Defect(_)) => None,
             Err(RepositoryError::Failure(cause)) => {
                 let reason =
@@ -152,7 +157,8 @@ impl History {
         commit: &str,
         student_files: &StudentFiles,
     ) -> Result<Files, RepositoryError> {
-        Ok(self.read_into(unpack::collector(student_files), commit, student_files)?.files)
+        let reader = Reader { submission: &self.submission, student_files, with_sources: false };
+        Ok(reader.read_commit(&self.repository, commit)?.files)
     }
 
     /// Returns the student files of a commit, even if they need review.
@@ -164,20 +170,8 @@ impl History {
         commit: &str,
         student_files: &StudentFiles,
     ) -> Result<ExtractedFiles, RepositoryError> {
-        let mut collector = unpack::collector(student_files);
-        collector.kit_sources = Some(Files::new());
-        self.read_into(collector, commit, student_files)
-    }
-
-    fn read_into(
-        &self,
-        mut collector: Collector,
-        commit: &str,
-        student_files: &StudentFiles,
-    ) -> Result<ExtractedFiles, RepositoryError> {
-        self.repository.read(commit, &mut collector)?;
-        lfs::replace_pointers(&mut collector, &self.submission, student_files);
-        Ok(choose::choose(collector, student_files))
+        let reader = Reader { submission: &self.submission, student_files, with_sources: true };
+        reader.read_commit(&self.repository, commit)
     }
 }
 
@@ -189,8 +183,9 @@ impl Submission {
 
     /// Extracts the student files, and sets the submission's flags.
     pub fn inspect(&mut self, student_files: &StudentFiles) -> ExtractedFiles {
-        let extracted = super::extract(self, student_files);
+        let extracted = extract(self, student_files);
         self.flags.clone_from(&extracted.flags);
+        self.flags.extend(check_superseded(self, &extracted, student_files));
 
         let history = match History::on_disk(self) {
             // Ignore a repository that cannot be opened. The extraction has reported it.
@@ -198,7 +193,7 @@ impl Submission {
             None => History::for_submission(self, student_files),
         };
         if let Some(history) = history {
-            self.flags.extend(flags::in_history(&history.repository, self, student_files));
+            self.flags.extend(history_flags::in_history(&history.repository, self, student_files));
         }
         extracted
     }

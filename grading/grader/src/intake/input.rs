@@ -15,6 +15,8 @@ const BLOCK_BYTES: u64 = 64 * 1024;
 const MAX_BYTES_TO_OPEN: u64 = 16 * 1024 * 1024;
 /// Decompressed data up to this size stays in memory.
 const MAX_BYTES_IN_MEMORY: usize = 4 * 1024 * 1024;
+/// The number of entries after which a student's zip archive is cut off; see [`Input::unzip`].
+pub(super) const MAX_ZIP_ENTRIES: usize = 65_535;
 /// The signature of the zip64 record, which stores the number of entries if there are more than
 /// 65,534.
 const ZIP64_SIGNATURE: &[u8] = b"PK\x06\x07";

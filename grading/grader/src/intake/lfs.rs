@@ -4,7 +4,8 @@
 //! Neither `git lfs` nor a server is involved.
 
 use super::collect::Collector;
-use super::{Submission, git_dir, unpack, walk};
+use super::submission::Submission;
+use super::{git_dir, unpack, walk};
 use labs::graded::source_text;
 use labs::student_files::StudentFiles;
 use std::collections::{BTreeMap, BTreeSet};

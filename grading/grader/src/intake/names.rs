@@ -6,11 +6,32 @@
 
 use super::archives;
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 
 /// Maximum length of an ID, not counting the number that [`Ids::assign`] adds to a duplicate.
 const MAX_ID_CHARS: usize = 32;
 /// File names that are reserved on Windows.
 const RESERVED_NAMES: [&str; 6] = ["con", "prn", "aux", "nul", "com", "lpt"];
+/// The characters 128 to 255 of code page 437.
+const CP437: &str = "\
+    ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜ¢£¥₧ƒ\
+    áíóúñÑªº¿⌐¬½¼¡«»░▒▓│┤╡╢╖╕╣║╗╝╜╛┐\
+    └┴┬├─┼╞╟╚╔╩╦╠═╬╧╨╤╥╙╘╒╓╫╪┘┌█▄▌▐▀\
+    αßΓπΣσµτΦΘΩδ∞φε∩≡±≥≤⌠⌡÷≈°∙·√ⁿ²■\u{a0}";
+
+pub(super) fn decode_cp437(byte: u8) -> char {
+    let upper_half = byte.checked_sub(128).and_then(|index| CP437.chars().nth(index.into()));
+    upper_half.unwrap_or(char::from(byte))
+}
+
+/// Decodes a name on disk. `unzip` can leave names that are not UTF-8. They are read as in the
+/// archive, which also keeps different names apart.
+pub(super) fn decode(name: &OsStr) -> String {
+    match name.to_str() {
+        Some(name) => name.to_owned(),
+        None => name.as_encoded_bytes().iter().copied().map(decode_cp437).collect(),
+    }
+}
 
 pub(super) fn is_number(word: &str) -> bool {
     !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
@@ -27,9 +48,12 @@ pub(super) fn strip_archive_extension(name: &str) -> &str {
 pub(super) fn canonical_name(name: &str) -> String {
     let name = name.to_lowercase();
     let without_txt = name.strip_suffix(".txt").unwrap_or(&name);
-    let Some((stem, extension @ ("rs" | "py"))) = without_txt.rsplit_once('.') else { return name };
-    let stem =
-        strip_number(stem, " (", ")").or_else(|| strip_number(stem, "-", "")).unwrap_or(stem);
+    let Some((mut stem, extension @ ("rs" | "py"))) = without_txt.rsplit_once('.') else {
+        return name;
+    };
+    while let Some(rest) = strip_number(stem, "(", ")").or_else(|| strip_number(stem, "-", "")) {
+        stem = rest.trim_end();
+    }
     format!("{stem}.{extension}")
 }
 

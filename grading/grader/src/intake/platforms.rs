@@ -1,12 +1,11 @@
 //! Parses the names that course platforms give to submissions.
 
 use super::names::{self, is_number};
-use super::{Identity, Platform};
+use super::submission::{Identity, Platform, Submission};
 use crate::naming::normalize;
-use jiff::Timestamp;
 use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
 use std::collections::BTreeSet;
+use unicode_normalization::char::is_combining_mark;
 
 /// The information encoded in a file or folder name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,7 +14,10 @@ pub(super) struct ParsedName {
     /// A key shared by all files from the same student.
     pub(super) key: String,
     pub(super) submitter: Identity,
-    pub(super) submitted_at: Option<Timestamp>,
+    /// The time as it is written. Files that were uploaded together have the same.
+    pub(super) time_text: String,
+    /// That time, if it is understood. Platforms do not name its zone.
+    pub(super) local_time: Option<DateTime>,
     pub(super) late: bool,
     /// The platform's number for the file; 0 if there is none. Later files have higher numbers.
     pub(super) number: u64,
@@ -55,11 +57,17 @@ pub(super) fn parse(name: &str, is_folder: bool) -> ParsedName {
         .unwrap_or_else(|| plain(name, is_folder))
 }
 
+/// Parses a name that only resembles Canvas's, such as `lab_2_2026_alice`.
+pub(super) fn parse_without_canvas(name: &str, is_folder: bool) -> ParsedName {
+    blackboard(name).or_else(|| autolab(name, is_folder)).unwrap_or_else(|| plain(name, is_folder))
+}
+
 /// Returns whether the person's name is spelled as by Canvas, which reduces it to lower-case
 /// letters, digits and `_`.
 fn has_canvas_spelling(parsed: &ParsedName) -> bool {
     let person = &parsed.submitter.identifiers[0];
-    person.chars().all(|ch| ch.is_alphanumeric() || ch == '_') && *person == person.to_lowercase()
+    person.chars().all(|ch| ch.is_alphanumeric() || is_combining_mark(ch) || ch == '_')
+        && *person == person.to_lowercase()
 }
 
 /// Interprets the whole name, without its extension, as the student's.
@@ -85,17 +93,13 @@ fn parsed_name(platform: Platform, key: &str, words: &[&str], file: &str) -> Par
         platform,
         key: normalize(key),
         submitter: identity,
-        submitted_at: None,
+        time_text: String::new(),
+        local_time: None,
         late: false,
         number: 0,
         may_be_forged: false,
         file: file.to_owned(),
     }
-}
-
-/// Interprets a platform's local time in this machine's time zone.
-fn local_timestamp(time: DateTime) -> Option<Timestamp> {
-    Some(time.to_zoned_datetime(TimeZone::system()).ok()?.timestamp())
 }
 
 /// Autolab inserts the address before the last two words of the stored name. The address therefore
@@ -136,40 +140,44 @@ fn blackboard(name: &str) -> Option<ParsedName> {
     let (person, rest) = name.split_once("_attempt_")?;
     let (_, login) = person.rsplit_once('_')?;
     let (time, file) = rest.split_at_checked("2026-10-01-23-59-00".len())?;
-    let submitted_at = local_timestamp(DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?);
-    // A login can also contain `_`, so the class list lookup considers the text before the last `_`
-    // as well.
+    let local_time = DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?;
+
+    // A login can also contain `_`, and `a_smith` is not `b_smith`. So the key has everything that
+    // may be part of it, and the class list lookup considers the text before the last `_` as well.
+    let (_, key) = person.split_once('_')?;
     let file = file.trim_start_matches('_');
     Some(ParsedName {
-        submitted_at,
-        ..parsed_name(Platform::Blackboard, login, &[login, person], file)
+        time_text: time.to_owned(),
+        local_time: Some(local_time),
+        ..parsed_name(Platform::Blackboard, key, &[login, person], file)
     })
 }
 
 fn brightspace(name: &str) -> Option<ParsedName> {
-    let mut parts = name.splitn(4, " - ");
-    let numbers = parts.next()?;
-    let person = parts.next()?;
-    let time = parts.next()?;
+    let fields: Vec<&str> = name.split(" - ").collect();
+    let [numbers, person, rest @ ..] = &fields[..] else { return None };
     let (number, _) = numbers
         .split_once('-')
         .filter(|(user, assignment)| is_number(user) && is_number(assignment))?;
 
-    let file = parts.next().unwrap_or_default();
+    // After a group or a login, the submitter's name comes before the time.
+    let time_index = rest.iter().position(|field| field.contains(char::is_numeric)).unwrap_or(0);
+    let (time, file) = rest[time_index..].split_first()?;
     Some(ParsedName {
-        submitted_at: brightspace_time(time),
-        ..parsed_name(Platform::Brightspace, number, &[person, number], file)
+        time_text: (*time).to_owned(),
+        local_time: brightspace_time(time),
+        ..parsed_name(Platform::Brightspace, number, &[person, number], &file.join(" - "))
     })
 }
 
 /// Parses a time such as `Oct 1, 2026 926 PM`, which has no colon. If the month name is in another
 /// language, the time remains unknown.
-fn brightspace_time(time: &str) -> Option<Timestamp> {
+fn brightspace_time(time: &str) -> Option<DateTime> {
     let (rest, meridiem) = time.trim().rsplit_once(' ')?;
     let (day, clock) = rest.rsplit_once(' ')?;
     let (hour, minute) = clock.split_at_checked(clock.len().checked_sub(2)?)?;
     let text = format!("{day} {hour}:{minute} {meridiem}");
-    local_timestamp(DateTime::strptime("%b %d, %Y %I:%M %p", text).ok()?)
+    DateTime::strptime("%b %d, %Y %I:%M %p", text).ok()
 }
 
 fn canvas(name: &str) -> Option<ParsedName> {
@@ -201,20 +209,24 @@ fn canvas(name: &str) -> Option<ParsedName> {
     })
 }
 
-/// See [`super::Submission::feedback_path`]. The student-chosen part of the name is removed,
-/// because it could refer to another student.
-pub(super) fn feedback_path(platform: Platform, name: &str) -> Option<String> {
-    match platform {
-        Platform::Canvas => {
-            let parsed = canvas(name)?;
-            let prefix = name.strip_suffix(&parsed.file)?;
-            Some(format!("{prefix}grades.html"))
+impl Submission {
+    /// Returns the archive path at which the platform expects this student's feedback page; `None`
+    /// if the platform does not accept feedback pages.
+    pub fn feedback_path(&self) -> Option<String> {
+        // Remove the student-chosen part of the name, because it could refer to another student.
+        let name = &self.platform_name;
+        match self.platform {
+            Platform::Canvas => {
+                let parsed = canvas(name)?;
+                let prefix = name.strip_suffix(&parsed.file)?;
+                Some(format!("{prefix}grades.html"))
+            }
+            Platform::Moodle => {
+                let (person, _) = name.split_once("_assignsubmission_")?;
+                Some(format!("{person}_assignsubmission_file_/grades.html"))
+            }
+            _ => None,
         }
-        Platform::Moodle => {
-            let (person, _) = name.split_once("_assignsubmission_")?;
-            Some(format!("{person}_assignsubmission_file_/grades.html"))
-        }
-        _ => None,
     }
 }
 
@@ -254,7 +266,11 @@ impl Affixes {
         for name in names {
             for (index, _) in name.match_indices(SEPARATORS) {
                 prefixes.insert(&name[..=index]);
-                suffixes.insert(&name[index..]);
+                // A class shares the domain in `alice@tu-example.org`, but it is part of the name.
+                let is_in_domain = name[..index].contains('@') && name[index..].contains('.');
+                if !is_in_domain {
+                    suffixes.insert(&name[index..]);
+                }
             }
         }
         Affixes {

@@ -72,7 +72,7 @@ impl Refs {
     /// stored with `prefix` before their paths.
     fn read_folder(&mut self, folder: &Folder, prefix: &str, parent: &str) -> io::Result<()> {
         for (name, kind) in folder.entries()? {
-            let path = format!("{parent}{name}");
+            let path = format!("{parent}{}", name.to_string_lossy());
             if !Refs::needs(&path) {
                 continue;
             }
@@ -97,6 +97,10 @@ impl Refs {
         self.bytes += bytes.len() as u64;
         if self.bytes == MAX_BYTES {
             return Err(io::Error::other(format!("they exceed {} MiB", MAX_BYTES >> 20)));
+        }
+        // One branch whose name is not UTF-8 must not make the others unreadable.
+        if path == "packed-refs" || path.ends_with("HEAD") {
+            bytes = String::from_utf8_lossy(&bytes).into_owned().into_bytes();
         }
         self.files.insert(path, bytes);
         Ok(())

@@ -7,12 +7,12 @@
 //! `Failure` if git or the machine may be. A commit's files are passed to a `Collector`, which
 //! selects those that may be graded.
 
-use super::collect::{Anomaly, Collector, FileHandling, MAX_SOURCE_BYTES};
+use super::collect::{Anomaly, Collector, FileHandling};
 use super::folder::{Folder, Kind};
 use super::git::{Git, MAX_OUTPUT_BYTES, Process, RepositoryError};
 use super::git_dir;
 use super::refs::{Branches, Refs, parse_object_id};
-use super::{SubmissionTime, TimeSource};
+use super::submission::{SubmissionTime, TimeSource};
 use jiff::Timestamp;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -20,6 +20,8 @@ use std::path::Path;
 
 /// Maximum number of a shallow clone's oldest commits to examine.
 const MAX_SHALLOW_COMMITS: usize = 50;
+/// Maximum number of oversized files to skip in one commit.
+const MAX_RESTARTS: usize = 10;
 const NOT_A_COMMIT: &str = "it does not name a commit with a valid date";
 /// The mode of a symbolic link in a tree.
 const LINK_MODE: &str = "120000";
@@ -65,16 +67,9 @@ pub(super) fn is_repository(path: &Path) -> bool {
     git_dir::find(path).is_some()
 }
 
-/// Returns the time of the last commit, if there is one. [`collect`] reports the errors.
+/// Returns the time of the last commit, if there is one. The extraction reports the errors.
 pub(super) fn last_commit_time(path: &Path) -> Option<Timestamp> {
     Repository::at(path)?.ok()?.last_commit_time().ok()
-}
-
-/// Collects the files of the last commit. Returns `None` if this is not a repository.
-pub(super) fn collect(path: &Path, mut collector: Collector) -> Option<Result<Collector>> {
-    let opened = Repository::at(path)?;
-    let result = opened.and_then(|repository| repository.read(&repository.commit, &mut collector));
-    Some(result.map(|()| collector))
 }
 
 impl Repository {
@@ -149,7 +144,8 @@ impl Repository {
     /// Returns the commits in a range that change one of these paths, newest first, without merges
     /// and upgrades of the kit.
     pub(super) fn changes(&self, range: &str, pathspecs: &[String]) -> Result<Vec<Change>> {
-        let upgrade = format!("--grep={}", labs::upgrade::COMMIT_MESSAGE);
+        // Match whole lines, because the message of a squashed commit quotes those of its parts.
+        let upgrade = format!("--grep=^{}$", labs::upgrade::COMMIT_MESSAGE);
         let mut arguments = vec![
             "log",
             "--max-count=2000",
@@ -201,10 +197,21 @@ impl Repository {
 
     /// Reads the files of a commit.
     pub(super) fn read(&self, commit: &str, collector: &mut Collector) -> Result<()> {
-        // Read the lab files first, because reading stops at the first file that exceeds a limit.
         let mut blobs = self.list_blobs(commit, collector)?;
-        blobs.sort_by_key(|blob| blob.handling != FileHandling::Source);
-        self.read_blobs(&blobs, collector)
+        blobs.sort_by_key(|blob| {
+            (blob.handling != FileHandling::Source, blob.handling == FileHandling::KitSource)
+        });
+
+        // Start git again after each file that exceeds a limit. The lab files come first, and the
+        // collector has recorded an error if the restarts run out among them.
+        let mut remaining = blobs.iter();
+        for _ in 0..=MAX_RESTARTS {
+            self.read_blobs(&mut remaining, collector)?;
+            if remaining.as_slice().is_empty() {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the files of a commit that the collector wants.
@@ -239,15 +246,19 @@ impl Repository {
                 continue;
             } else if mode == LINK_MODE {
                 collector.record_anomaly(Anomaly::Link, path);
-            } else if matches!(handling, FileHandling::Source | FileHandling::KitSource) {
+            } else if handling != FileHandling::Archive {
                 blobs.push(Blob { id: id.to_owned(), path: path.to_owned(), handling });
             }
         }
         if has_entries { Ok(blobs) } else { Err(RepositoryError::defect("the commit is empty")) }
     }
 
-    /// Reads the contents of files by their object IDs.
-    fn read_blobs(&self, blobs: &[Blob], collector: &mut Collector) -> Result<()> {
+    /// Reads the contents of files by their object IDs, up to the first that exceeds a limit.
+    fn read_blobs(
+        &self,
+        blobs: &mut std::slice::Iter<'_, Blob>,
+        collector: &mut Collector,
+    ) -> Result<()> {
         let (process, mut requests, stdout) = self.git.start(&["cat-file", "--batch"])?;
         let mut responses = BufReader::new(stdout);
         let mut missing = Vec::new();
@@ -278,11 +289,6 @@ impl Repository {
             if responses.read_exact(&mut [0]).is_err() {
                 drop(requests);
                 return Err(early_exit(process));
-            }
-            if has_unread_bytes && *handling == FileHandling::Source && size > MAX_SOURCE_BYTES {
-                return Err(RepositoryError::Defect(format!(
-                    "a file with the same name as a student file is too large ({size} bytes)"
-                )));
             }
             if has_unread_bytes {
                 // The collector has reached a limit. Skipping the rest of a file could take
@@ -354,7 +360,7 @@ fn check_self_contained(objects: &Folder) -> Result<()> {
             _ => Ok(Vec::new()),
         };
         for (name, kind) in inner.map_err(io_error)?.into_iter().chain([(name, kind)]) {
-            if kind == Kind::Link || name.ends_with("alternates") {
+            if kind == Kind::Link || name.to_string_lossy().ends_with("alternates") {
                 return Err(RepositoryError::defect(
                     "part of its history is stored in another folder (clone it without --reference \
                      or --shared)",

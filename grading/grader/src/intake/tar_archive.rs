@@ -37,8 +37,7 @@ pub(super) fn read_archive(
     });
 
     // Reaching the limit also fails the read, but has its own message.
-    let remaining = metered.remaining;
-    let has_reached_limit = collector.track_unpacked(remaining, path);
+    let has_reached_limit = collector.track_unpacked(&metered, path);
     if !has_reached_limit && let Err(error) = result {
         collector.record_io_error(path, &error);
     }

@@ -7,7 +7,8 @@
 use super::archives::{self, ArchiveFormat, HEADER_BYTES};
 use super::collect::{Collector, FileHandling};
 use super::input::Input;
-use super::{Location, Piece, tar_archive, walk, zip_archive};
+use super::submission::{Location, Piece};
+use super::{tar_archive, walk, zip_archive};
 use flate2::read::MultiGzDecoder;
 use labs::student_files::StudentFiles;
 use std::io::{self, Cursor, Read};
@@ -24,6 +25,11 @@ pub(super) fn read_piece(collector: &mut Collector, piece: &Piece) {
         Location::Disk(path) => walk::read_piece(collector, path, name),
         Location::Zipped(archive, index) => {
             zip_archive::read_entry(collector, &mut (**archive).clone(), *index, name, 0);
+        }
+        // As in a folder on disk, the name decides whether a nested or hidden file is read.
+        Location::Stored(input) if name.contains('/') || name.starts_with('.') => {
+            let handling = collector.classify(name, 0);
+            collector.read(handling, name, &mut input.clone(), 0);
         }
         Location::Stored(input) => read_file(collector, name, input.clone(), 0),
     }

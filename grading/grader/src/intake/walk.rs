@@ -4,6 +4,7 @@ use super::collect::{Anomaly, Collector, FileHandling};
 use super::folder::{Folder, Kind, open};
 use super::input::Input;
 use super::names;
+use std::ffi::OsStr;
 use std::path::Path;
 
 /// Maximum depth of nested folders.
@@ -50,7 +51,7 @@ fn walk(collector: &mut Collector, folder: &Folder, path: &str, depth: usize) {
         if collector.check_entry_limit().is_break() {
             return;
         }
-        let path = names::join_path(path, &name);
+        let path = names::join_path(path, &names::decode(&name));
         if kind == Kind::Folder {
             visit_folder(collector, folder, &name, &path, depth);
         } else {
@@ -60,7 +61,13 @@ fn walk(collector: &mut Collector, folder: &Folder, path: &str, depth: usize) {
 }
 
 /// Descends into a subfolder of `parent`, unless it is too deep or never contains student files.
-fn visit_folder(collector: &mut Collector, parent: &Folder, name: &str, path: &str, depth: usize) {
+fn visit_folder(
+    collector: &mut Collector,
+    parent: &Folder,
+    name: &OsStr,
+    path: &str,
+    depth: usize,
+) {
     if depth >= MAX_DEPTH {
         collector
             .record_read_error(format!("Folders more than {MAX_DEPTH} levels deep were ignored."));
@@ -78,7 +85,7 @@ fn visit_folder(collector: &mut Collector, parent: &Folder, name: &str, path: &s
 }
 
 /// Reads an entry of `parent` that is not a folder, if the collector wants it.
-fn visit_file(collector: &mut Collector, parent: &Folder, name: &str, path: &str, kind: Kind) {
+fn visit_file(collector: &mut Collector, parent: &Folder, name: &OsStr, path: &str, kind: Kind) {
     let handling = collector.classify(path, 0);
     if handling == FileHandling::Skip {
         return;

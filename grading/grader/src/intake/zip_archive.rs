@@ -1,19 +1,13 @@
 //! Reads zip archives. Only the required entries are decompressed.
 
 use super::collect::{Anomaly, Collector, FileHandling};
-use super::input::{Input, Origin};
+use super::input::{Input, MAX_ZIP_ENTRIES, Origin};
 use super::names;
 use zip::result::{ZipError, ZipResult};
 use zip::{SUPPORTED_COMPRESSION_METHODS, ZipArchive};
 
 /// The flag for names in UTF-8. Other names are in code page 437.
 const UTF8_NAMES: u16 = 1 << 11;
-/// The characters 128 to 255 of code page 437.
-const CP437: &str = "\
-    ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜ¢£¥₧ƒ\
-    áíóúñÑªº¿⌐¬½¼¡«»░▒▓│┤╡╢╖╕╣║╗╝╜╛┐\
-    └┴┬├─┼╞╟╚╔╩╦╠═╬╧╨╤╥╙╘╒╓╫╪┘┌█▄▌▐▀\
-    αßΓπΣσµτΦΘΩδ∞φε∩≡±≥≤⌠⌡÷≈°∙·√ⁿ²■\u{a0}";
 /// The bits of an entry's attributes that mark a link.
 const LINK: u32 = 0o120_000 << 16;
 const UNSUPPORTED_METHOD: &str =
@@ -28,6 +22,13 @@ pub(super) fn read_archive(collector: &mut Collector, path: &str, input: Input, 
             return;
         }
     };
+    if archive.len() >= MAX_ZIP_ENTRIES {
+        let problem = format!(
+            "has too many files: only the first {MAX_ZIP_ENTRIES} were read. Submit it again \
+             without the `target` folder."
+        );
+        collector.reject(path, &problem);
+    }
     for index in 0..archive.len() {
         if collector.check_entry_limit().is_break() {
             break;
@@ -50,12 +51,7 @@ pub(super) fn entry_name(archive: &ZipArchive<Input>, index: usize) -> ZipResult
     if entry.flags().as_u16() & UTF8_NAMES != 0 {
         return Ok(String::from_utf8_lossy(entry.name_raw()).into_owned());
     }
-    Ok(entry.name_raw().iter().copied().map(decode_cp437).collect())
-}
-
-fn decode_cp437(byte: u8) -> char {
-    let upper_half = byte.checked_sub(128).and_then(|index| CP437.chars().nth(index.into()));
-    upper_half.unwrap_or(char::from(byte))
+    Ok(entry.name_raw().iter().copied().map(names::decode_cp437).collect())
 }
 
 /// Reads an entry, if it is needed.

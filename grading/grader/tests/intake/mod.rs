@@ -1,6 +1,8 @@
 //! Tests of `grader::intake` with classes and submissions in temporary folders.
 
 mod class;
+mod guesses;
+mod properties;
 mod submissions;
 mod unusual_entries;
 mod zip_headers;

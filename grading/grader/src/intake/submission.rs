@@ -1,0 +1,186 @@
+//! A submission: who handed it in, when, and where its bytes are.
+
+use super::flags::Flag;
+use super::input::Input;
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// A submission that has not been read yet.
+#[derive(Clone)]
+pub struct Submission {
+    /// A short ID such as `alice`. It is unique within the class, and safe to use as a file name on
+    /// any system and as a shell word.
+    pub id: String,
+    /// The path. Inside an archive: the path of the archive, followed by the path within it.
+    pub path: PathBuf,
+    /// The submitters. There are several if the platform lists the members of a group.
+    pub submitters: Vec<Identity>,
+    /// The time of submission, if the platform reports it. For a repository: the time of the last
+    /// commit, according to the student's clock.
+    pub submitted_at: Option<Timestamp>,
+    /// Where that time comes from.
+    pub(super) time_source: TimeSource,
+    /// The time as the platform wrote it, if that has no zone.
+    pub(super) local_time: Option<DateTime>,
+    /// Whether the platform's file name marks it as late. Only Canvas does this.
+    pub marked_late: bool,
+    /// The platform's number for the last submitted file; 0 if there is none. Later submissions
+    /// have higher numbers.
+    pub number: u64,
+    /// Whether the identifying number could have been forged by the student as part of a file name.
+    pub may_be_forged: bool,
+    /// The platform the submission was downloaded from.
+    pub platform: Platform,
+    /// What staff should decide, once the submission has been [inspected](Submission::inspect).
+    pub flags: Vec<Flag>,
+    /// The platform's name for the submission, or for its last file.
+    pub(super) platform_name: String,
+    /// The files and folders, in submission order where known.
+    pub(super) pieces: Vec<Piece>,
+    /// The same student's entries in the class that are not graded, oldest first.
+    pub(super) superseded: Vec<SupersededUpload>,
+}
+
+/// A file or folder in the class that a later one replaces.
+#[derive(Clone)]
+pub(super) struct SupersededUpload {
+    pub(super) name: String,
+    pub(super) pieces: Vec<Piece>,
+    /// Whether the platform says that it is older. Otherwise, that is a guess.
+    pub(super) is_known_older: bool,
+}
+
+/// Where the time of a submission comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TimeSource {
+    /// The platform's download.
+    Platform,
+    /// The instructor's list of times.
+    List,
+    /// The date of a commit, which students can set.
+    Commit,
+}
+
+impl std::fmt::Display for TimeSource {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            TimeSource::Platform => "platform's time",
+            TimeSource::List => "list of times",
+            TimeSource::Commit => "commit date",
+        })
+    }
+}
+
+/// When a version of a student's work was handed in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubmissionTime {
+    /// The time.
+    pub time: Timestamp,
+    /// Where it comes from.
+    pub source: TimeSource,
+    /// The ID of the commit, if it is an earlier one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+}
+
+/// Everything that a platform reports about one person: names, logins, email addresses and numbers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Identity {
+    /// The identifiers, most specific first.
+    pub identifiers: Vec<String>,
+}
+
+/// The platform whose naming scheme a submission follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Platform {
+    /// Canvas: "Download submissions".
+    Canvas,
+    /// Moodle: "Download all submissions".
+    Moodle,
+    /// Gradescope: "Export submissions".
+    Gradescope,
+    /// Blackboard: "Assignment file download".
+    Blackboard,
+    /// Brightspace: "Download" in a submission folder.
+    Brightspace,
+    /// GitHub Classroom or Classroom 50 repositories.
+    GitHub,
+    /// Manually named folders or archives.
+    Plain,
+}
+
+impl Platform {
+    /// All platforms.
+    pub(crate) const ALL: [Platform; 7] = [
+        Platform::Canvas,
+        Platform::Moodle,
+        Platform::Gradescope,
+        Platform::Blackboard,
+        Platform::Brightspace,
+        Platform::GitHub,
+        Platform::Plain,
+    ];
+
+    /// Returns whether students submit commits instead of files.
+    pub(super) fn uses_commits(self) -> bool {
+        matches!(self, Platform::GitHub | Platform::Plain)
+    }
+}
+
+/// A file or folder in a submission. Most submissions have just one.
+#[derive(Clone)]
+pub(super) struct Piece {
+    /// The path in the submission; empty if the folder or archive is the whole submission.
+    pub(super) name: String,
+    pub(super) location: Location,
+}
+
+/// The location of a piece.
+#[derive(Clone)]
+pub(super) enum Location {
+    /// A file or folder on disk.
+    Disk(PathBuf),
+    /// An entry in the class's zip archive, identified by index.
+    Zipped(Arc<zip::ZipArchive<Input>>, usize),
+    /// A byte range in the class's tar archive.
+    Stored(Input),
+}
+
+impl Submission {
+    /// Returns the path of a submission that can be a repository.
+    pub(super) fn folder(&self) -> Option<&Path> {
+        match &self.pieces[..] {
+            [Piece { location: Location::Disk(path), .. }] if self.platform.uses_commits() => {
+                Some(path)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns when this was handed in, if that is known.
+    pub fn submitted(&self) -> Option<SubmissionTime> {
+        Some(SubmissionTime { time: self.submitted_at?, source: self.time_source, commit: None })
+    }
+
+    /// Replaces the time.
+    pub fn set_time(&mut self, time: Timestamp, source: TimeSource) {
+        self.submitted_at = Some(time);
+        self.time_source = source;
+        self.local_time = None;
+    }
+
+    /// Reinterprets the submission time in this time zone. Blackboard and Brightspace report local
+    /// times without a zone, and those are initially interpreted in this machine's time zone.
+    ///
+    /// Returns whether the submission has such a timestamp.
+    pub fn set_zone(&mut self, zone: &TimeZone) -> bool {
+        let Some(local) = self.local_time else { return false };
+        self.submitted_at = local.to_zoned_datetime(zone.clone()).ok().map(|time| time.timestamp());
+        self.submitted_at.is_some()
+    }
+}
