@@ -7,6 +7,7 @@ use crate::support::{
 };
 use crate::support::{write_file, write_grades};
 use grader::grades::attempts::Attempt;
+use grader::grades::earlier::grade_versions_and_own_work;
 use grader::grades::member::Timing;
 use grader::grades::record::Status::{self, Failed, Passed};
 use grader::grades::record::Student;
@@ -14,7 +15,6 @@ use grader::grades::run_state::RunState;
 use grader::grades::store::Store;
 use grader::intake::{SubmissionTime, TimeSource};
 use grader::people::Rubric;
-use grader::runner::earlier::grade_versions_and_own_work;
 use labs::files::Files;
 use std::collections::BTreeMap;
 use std::convert::Infallible;

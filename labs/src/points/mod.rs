@@ -79,32 +79,52 @@ pub fn score_with<'a>(
     parts: impl IntoIterator<Item = (&'a str, &'a [TestResult], Scoring)>,
     fraction: Option<f64>,
 ) -> Vec<ScoredPart<'a>> {
-    let mut covered_causes = BTreeSet::new();
-    let mut capped_labs = BTreeSet::new();
+    let mut caps = Caps::default();
     let mut scored = Vec::new();
     for (name, results, scoring) in parts {
+        let ceiling = caps.add(name, results, scoring, fraction);
+        scored.push(ScoredPart { name, results, ceiling });
+    }
+    scored
+}
+
+/// What the caps on earlier parts mean for later ones.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Caps<'a> {
+    covered_causes: BTreeSet<&'a Option<String>>,
+    last_capped_lab: Option<&'a str>,
+}
+
+impl<'a> Caps<'a> {
+    /// Adds the next part in course order, and returns its cap.
+    pub fn add(
+        &mut self,
+        name: &'a str,
+        results: &'a [TestResult],
+        scoring: Scoring,
+        fraction: Option<f64>,
+    ) -> Option<Ceiling> {
         let losses =
             results.iter().filter(|result| result.status == Status::Failed && result.loses_data);
         let max: f64 = results.iter().map(|result| result.worth).sum();
         let cap = max * fraction.unwrap_or(DEFAULT_CEILING_FRACTION);
         let is_original = scoring == Scoring::Original;
-        let can_be_capped = cap < max && (is_original || !capped_labs.contains(lab(name)));
+        let can_be_capped = cap < max && (is_original || self.last_capped_lab != Some(lab(name)));
 
         // Cap the part at its first data loss whose cause is not covered by an earlier cap.
-        let new_loss = losses.clone().find(|result| !covered_causes.contains(&result.cause));
+        let new_loss = losses.clone().find(|result| !self.covered_causes.contains(&result.cause));
         let mut ceiling = None;
         if can_be_capped && let Some(loss) = new_loss {
             ceiling = Some(Ceiling { points: cap, test: loss.test.clone() });
-            capped_labs.insert(lab(name));
+            self.last_capped_lab = Some(lab(name));
         }
 
         // One bug often breaks several rules, so a lab's cap covers all causes in that lab.
-        if is_original || capped_labs.contains(lab(name)) {
-            covered_causes.extend(losses.map(|result| &result.cause));
+        if is_original || self.last_capped_lab == Some(lab(name)) {
+            self.covered_causes.extend(losses.map(|result| &result.cause));
         }
-        scored.push(ScoredPart { name, results, ceiling });
+        ceiling
     }
-    scored
 }
 
 impl ScoredPart<'_> {

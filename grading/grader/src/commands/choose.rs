@@ -128,7 +128,7 @@ fn allow_lower_points(store: &Store, id: &String, part: &str) -> Result<(), CliE
     let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
     let mut ledger = Ledger::load(store)?;
     for member in members.iter().filter(|member| member.submission_for(part) == Some(id)) {
-        if ledger.entries(member, &members).get(part).is_some_and(|entry| entry.submission == *id) {
+        if ledger.entries(member).get(part).is_some_and(|entry| entry.submission == *id) {
             ledger.forget(&member.id, part);
         }
     }

@@ -138,7 +138,7 @@ fn settle_matches(
     let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
     if arguments.verdict == Verdict::Zero {
         for member in &members {
-            for (part, entry) in ledger.entries(member, &members) {
+            for (part, entry) in ledger.entries(member) {
                 let is_rejected = decided.contains(&(entry.submission, &part));
                 if is_rejected && releases.is_match(&part, &entry.result) {
                     ledger.forget(&member.id, &part);

@@ -65,11 +65,14 @@ impl Choices {
         store.write_json(&store.path.join(FILE), &choices)
     }
 
-    /// Adds the choices of one grades folder to another.
+    /// Adds the choices of one grades folder to another, whose own choices take precedence.
     pub(crate) fn copy(source: &Store, destination: &Store) -> Result<(), CliError> {
+        let known = Choices::load(destination)?;
         for (submission, parts) in Choices::load(source)?.0 {
             for (part, choice) in parts {
-                Choices::add(destination, &submission, &part, choice)?;
+                if known.get(&submission, &part).is_none() {
+                    Choices::add(destination, &submission, &part, choice)?;
+                }
             }
         }
         Ok(())
@@ -87,14 +90,17 @@ impl Choices {
         }
     }
 
-    /// Returns whether staff have chosen a part's version, or dismissed its solution flag.
+    /// Returns whether staff have dismissed a part's solution flag, as they could in kit 0.4.0.
     pub(super) fn accepts_solution(&self, submission: &str, part: &str) -> bool {
+        let mut flags = self.dismissed(submission, part).iter();
+        flags.any(|flag| matches!(flag.concern, Concern::Solution(_)))
+    }
+
+    /// Returns the flags of a part that staff have dismissed.
+    pub(crate) fn dismissed(&self, submission: &str, part: &str) -> &[Flag] {
         match self.get(submission, part) {
-            Some(Choice::Version(_)) => true,
-            Some(Choice::Dismissed(flags)) => {
-                flags.iter().any(|flag| matches!(flag.concern, Concern::Solution(_)))
-            }
-            None => false,
+            Some(Choice::Dismissed(flags)) => flags,
+            _ => &[],
         }
     }
 

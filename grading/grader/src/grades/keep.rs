@@ -7,7 +7,7 @@
 //! select from the latest download. A part is *kept* if its recorded work counts instead.
 
 use crate::grades::decisions::Decisions;
-use crate::grades::member::Timing;
+use crate::grades::member::{Member, Timing};
 use crate::grades::record::{PartResult, Seeds, Status, Student, TestResult, format_points};
 use crate::grades::released::{self, Releases};
 use crate::grades::row::{Entry, Kept, Row};
@@ -71,14 +71,21 @@ impl<'a> Alternatives<'a> {
     fn new(current: &'a Row, state: &RunState, decisions: &Decisions) -> Alternatives<'a> {
         let mut recorded = BTreeMap::new();
         for (part, entry) in &current.entries {
-            let Some(newest) = current.student.parts.get(part) else { continue };
-            if run_state::is_pending(newest) {
-                continue;
-            }
+            let Member { unsubmitted, standing, .. } = &current.member;
+            let is_unassigned = unsubmitted.contains(part) && !standing.is_excused(part);
+            let newest = current.student.parts.get(part);
+            let conditions = match newest {
+                Some(newest) if !run_state::is_pending(newest) => &newest.conditions,
+                None if is_unassigned => state.conditions(part).unwrap_or(&entry.result.conditions),
+                _ => continue,
+            };
 
             // If the files are unchanged, the newest results are those of the recorded work.
-            let seeds = state.conditions(part).unwrap_or(&newest.conditions).seeds;
-            if newest.files == entry.result.files && !released::is_withheld(newest) {
+            let seeds = state.conditions(part).unwrap_or(conditions).seeds;
+            if let Some(newest) = newest
+                && newest.files == entry.result.files
+                && !released::is_withheld(newest)
+            {
                 let kept = Kept { seeds, is_stale: false };
                 recorded.insert(part, RecordedPart { result: newest.clone(), kept });
                 continue;
@@ -87,7 +94,7 @@ impl<'a> Alternatives<'a> {
             // Otherwise use the ledger's results, which may need to be graded again.
             let result = recorded_result(part, entry, seeds, decisions);
             let is_stale =
-                result.has_ungraded_tests() || !result.conditions.is_equivalent(&newest.conditions);
+                result.has_ungraded_tests() || !result.conditions.is_equivalent(conditions);
             recorded.insert(part, RecordedPart { result, kept: Kept { seeds, is_stale } });
         }
         Alternatives { current, recorded }
@@ -102,8 +109,13 @@ impl<'a> Alternatives<'a> {
             row.student.parts.insert((*part).clone(), result.clone());
             row.kept.insert((*part).clone(), *kept);
             if row.member.submission_for(part) != Some(&entry.submission) {
-                row.member.earlier.insert((*part).clone(), entry.submission.clone());
+                row.member.assign(part, Some(&entry.submission));
                 row.student.id.clone_from(&row.member.id);
+            }
+            if entry.is_forfeited {
+                row.forfeited.insert((*part).clone());
+            } else {
+                row.forfeited.remove(*part);
             }
             restore_time(&mut row, part, entry);
         }
@@ -144,11 +156,11 @@ impl<'a> Alternatives<'a> {
         releases: &Releases,
     ) -> Option<Flag> {
         let entry = &self.current.entries[part];
-        let newest = &self.current.student.parts[part];
+        let newest = self.current.student.parts.get(part);
 
         // New work with ungraded tests must be reviewed before the two can be compared.
-        let ungraded = newest.results.iter().find(|test| test.status == Status::NotGraded);
-        if let Some(test) = ungraded
+        if let Some(newest) = newest
+            && let Some(test) = newest.results.iter().find(|test| test.status == Status::NotGraded)
             && newest.files != entry.result.files
         {
             let reason = test.reason.as_deref().unwrap_or_default();
@@ -168,7 +180,7 @@ impl<'a> Alternatives<'a> {
         }
         let cause = describe_change(self.current, row, part);
         let mut message = format!("{cause}, which would lower {}.", losses.join(" and "));
-        if releases.is_match(part, &entry.result) && !released::is_withheld(newest) {
+        if releases.is_match(part, &entry.result) && !newest.is_some_and(released::is_withheld) {
             message += " The earlier work matches the released solution.";
         }
         let gain = without.total().points - row.total().points;
@@ -198,7 +210,7 @@ fn recorded_result(part: &str, entry: &Entry, seeds: Seeds, decisions: &Decision
 /// that it is never replaced before they have run.
 fn comparable_points(row: &Row, part: &str) -> f64 {
     let points = row.points(part);
-    let result = &row.student.parts[part];
+    let Some(result) = row.student.parts.get(part) else { return points.points };
     let is_recorded = result.files == row.entries[part].result.files;
     if is_recorded { points.points + points.ungraded } else { points.points }
 }
@@ -268,7 +280,9 @@ fn is_later_upload(current: &Row, kept: &Row, part: &str) -> bool {
 /// Says what has changed since a part was recorded.
 fn describe_change(current: &Row, kept: &Row, part: &str) -> String {
     let entry = &current.entries[part];
-    let result = &current.student.parts[part];
+    let Some(result) = current.student.parts.get(part) else {
+        return format!("The submission {} is no longer the student's", entry.submission);
+    };
     let old = kept.member.timing.get(part);
     let new = current.member.timing.get(part);
     let is_due_earlier = matches!((old, new), (Some(old), Some(new)) if new.due < old.due);

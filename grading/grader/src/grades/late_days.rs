@@ -6,7 +6,8 @@
 //! - Parts with the same deadline are submitted together as one lab, so they share the late days
 //!   they use.
 //! - A part whose recorded work is [kept](super::keep) also keeps the late days that it has used.
-//! - Work from after the course's last day earns nothing, and uses no late days.
+//! - Work from after the course's last day earns nothing, and uses no late days. The same goes for
+//!   [forfeited](Row::forfeited) work.
 
 use crate::grades::member::Member;
 use crate::grades::record::{Points, lab};
@@ -70,8 +71,11 @@ pub(crate) fn balance(row: &Row) -> Option<LateDays> {
 
 /// Returns the number of late days that would cover a part's delay.
 fn needed_days(row: &Row, part: &str) -> u64 {
-    let Row { member, rubric, .. } = row;
-    if is_accepted(member, part, None, rubric) { member.days_late(part, rubric) } else { 0 }
+    if earns_points(row, part) { row.member.days_late(part, &row.rubric) } else { 0 }
+}
+
+fn earns_points(row: &Row, part: &str) -> bool {
+    !row.forfeited.contains(part) && is_accepted(&row.member, part, None, &row.rubric)
 }
 
 /// Returns whether a student's work on a part can earn points if it was handed in at `time`, which
@@ -105,7 +109,7 @@ pub(crate) fn penalties(row: &Row) -> BTreeMap<String, f64> {
     for part in member.late.keys() {
         let days = member.days_late(part, rubric);
         let Points { points, max, .. } = student.points(part);
-        if !is_accepted(member, part, None, rubric) {
+        if !earns_points(row, part) {
             penalties.insert(part.clone(), points);
         } else if let Some(rule) = rubric.late {
             let penalized_days = days - row.used_late_days(part);

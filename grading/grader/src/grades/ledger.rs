@@ -36,21 +36,30 @@ impl Ledger {
         store.write_json(&store.path.join(FILE), self)
     }
 
-    /// Returns a student's entries. A class list can give a student a new ID, so one without
-    /// entries takes those of a former ID with the same submission.
-    pub(crate) fn entries(&self, member: &Member, class: &[Member]) -> Entries {
-        let Some(submission) = &member.submission else { return Entries::new() };
-        if let Some(entries) = self.0.get(&member.id) {
-            return entries.clone();
+    /// Returns a student's entries. Those under the ID of a student without a submission belong to
+    /// an unlisted submission of that name.
+    pub(crate) fn entries(&self, member: &Member) -> Entries {
+        if member.submission.is_none() {
+            return Entries::new();
         }
+        self.0.get(&member.id).cloned().unwrap_or_default()
+    }
 
-        for (id, entries) in &self.0 {
-            let is_former = class.iter().all(|other| other.id != *id);
-            if is_former && entries.values().any(|entry| entry.submission == *submission) {
-                return entries.clone();
+    /// Gives each student with a new ID the entries of their former one.
+    pub(super) fn carry_over(
+        store: &Store,
+        former_ids: &BTreeMap<&String, &String>,
+    ) -> Result<(), CliError> {
+        if former_ids.is_empty() {
+            return Ok(());
+        }
+        let mut ledger = Ledger::load(store)?;
+        for (&id, &former_id) in former_ids {
+            if let Some(entries) = ledger.0.get(former_id).cloned() {
+                ledger.0.insert(id.clone(), entries);
             }
         }
-        Entries::new()
+        ledger.save(store)
     }
 
     /// Records the work that counts in these grades.
@@ -181,6 +190,7 @@ fn new_entry(row: &Row, part: &str, versions: &[Student]) -> Option<Entry> {
         delay: member.late.get(part).copied().flatten(),
         own_late_days: member.own_late_days,
         used_late_days: previous.map_or(row.used_late_days(part), |entry| entry.used_late_days),
+        is_forfeited: row.forfeited.contains(part),
         deadline: member.course_deadline(part, &row.rubric),
         grace: row.rubric.grace,
         is_confirmed: row.kept.contains_key(part) && previous.is_some_and(|old| old.is_confirmed),

@@ -14,7 +14,7 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The file that lists the class members and their submissions, as of the last run.
 pub(crate) const PEOPLE_FILE: &str = "people.json";
@@ -47,6 +47,12 @@ pub struct Member {
     /// parts were graded before the student's group or submission name changed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier: BTreeMap<String, String>,
+    /// The parts for which no submission counts, such as those from before they joined a team.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unsubmitted: BTreeSet<String>,
+    /// The submissions that the student had before the current one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub replaced: BTreeSet<String>,
     /// The parts that were submitted late, and by how many seconds if the platform reports it.
     #[serde(default)]
     pub late: BTreeMap<String, Option<i64>>,
@@ -157,14 +163,18 @@ impl Member {
         }
     }
 
-    /// Recalculates whether recorded work is late, because an extension also applies to what was
-    /// graded from an earlier download.
-    fn refresh_deadline(&mut self, part: &str, person: &Person, rubric: &Rubric) {
-        let submitted = self.timing.get(part).and_then(|timing| timing.submitted.clone());
-        if submitted.is_some()
-            && let Some(timing) = Timing::new(rubric, part, person, submitted)
-        {
-            self.set_timing(part, timing);
+    /// Sets the submission that counts for a part.
+    pub(super) fn assign(&mut self, part: &str, submission: Option<&String>) {
+        self.earlier.remove(part);
+        self.unsubmitted.remove(part);
+        let Some(id) = submission else {
+            self.unsubmitted.insert(part.to_owned());
+            self.flags.remove(part);
+            self.forget_timing(part);
+            return;
+        };
+        if self.submission.as_ref() != Some(id) {
+            self.earlier.insert(part.to_owned(), id.clone());
         }
     }
 
@@ -209,6 +219,9 @@ impl Member {
 
     /// Returns the submission that counts for a part.
     pub(crate) fn submission_for(&self, part: &str) -> Option<&String> {
+        if self.unsubmitted.contains(part) {
+            return None;
+        }
         self.earlier.get(part).or(self.submission.as_ref())
     }
 
@@ -295,107 +308,4 @@ pub(crate) fn with_unlisted(
         }
     }
     students
-}
-
-/// Returns the members after a run that grades these parts. What is known about other parts is
-/// preserved.
-pub(super) fn update(
-    store: &Store,
-    rubric: &Rubric,
-    matches: &MatchedClass,
-    submissions: &[Submission],
-    parts: &[String],
-) -> Result<Vec<Member>, CliError> {
-    let previous_members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-    let mut members = Vec::new();
-    for MatchedStudent { person, submission: id } in with_unlisted(matches, submissions) {
-        // Find the student's previous record. If several have this ID, prefer the one with the
-        // same submission.
-        let namesakes = || previous_members.iter().filter(|member| member.id == person.id);
-        let previous = namesakes().find(|member| member.submission == id).or(namesakes().next());
-        let earlier = match (previous, &id) {
-            (Some(previous), Some(current_id)) => {
-                earlier_submissions(store, previous, &person, current_id, parts, matches)?
-            }
-            (Some(previous), None) => previous.earlier.clone(),
-            (None, _) => BTreeMap::new(),
-        };
-
-        // Start from the recorded times and flags, which stay valid for the other parts.
-        let recorded = match previous {
-            Some(previous) if previous.submission.is_some() => Some(previous),
-            // Until now, the submission may have counted for nobody in the class list.
-            _ => previous_members
-                .iter()
-                .find(|member| Some(&member.id) == id.as_ref() && member.submission == id),
-        };
-        let Member { late, due, timing, flags, .. } = recorded.cloned().unwrap_or_default();
-
-        let mut member = Member {
-            id: person.id.clone(),
-            name: person.name.clone(),
-            email: person.email.clone(),
-            section: person.section.clone(),
-            group: person.group.clone(),
-            other_ids: person.other_ids.clone(),
-            submission: id.clone().or_else(|| previous?.submission.clone()),
-            earlier,
-            late,
-            due,
-            timing,
-            flags,
-            own_late_days: person.late_days,
-            standing: person.standing.clone(),
-        };
-
-        // Update them for the parts of this run.
-        let submission = submissions.iter().find(|submission| Some(&submission.id) == id.as_ref());
-        for part in parts {
-            match submission {
-                Some(submission) => member.record_submission(part, &person, submission, rubric),
-                None => member.refresh_deadline(part, &person, rubric),
-            }
-        }
-        members.push(member);
-    }
-
-    // Students who submitted nothing this time and are missing from the class list keep their
-    // previous grades.
-    let mut former_members = previous_members;
-    former_members.retain(|old| {
-        old.submission.is_some()
-            && members.iter().all(|new| new.id != old.id && new.submission != old.submission)
-    });
-    members.extend(former_members);
-    Ok(members)
-}
-
-/// Returns the parts that this run does not grade and that were graded from a submission other than
-/// `current_id`.
-fn earlier_submissions(
-    store: &Store,
-    previous: &Member,
-    person: &Person,
-    current_id: &str,
-    parts: &[String],
-    matches: &MatchedClass,
-) -> Result<BTreeMap<String, String>, CliError> {
-    let graded_parts = store.student(current_id)?.unwrap_or_default().parts;
-    let mut earlier = BTreeMap::new();
-    for id in previous.submissions().filter(|id| *id != current_id) {
-        let belongs_to_other =
-            matches.people.iter().any(|student| student.submission.as_ref() == Some(id));
-        for part in store.student(id)?.unwrap_or_default().parts.into_keys() {
-            let is_counted = previous.submission_for(&part) == Some(id);
-            // If the submission now belongs to another student, it was matched to this student by
-            // mistake, unless teams change between labs. It is kept only if there is no other result.
-            let is_mismatch = belongs_to_other
-                && person.standing.teams.is_empty()
-                && graded_parts.contains_key(&part);
-            if is_counted && !parts.contains(&part) && !is_mismatch {
-                earlier.insert(part, id.clone());
-            }
-        }
-    }
-    Ok(earlier)
 }

@@ -1,16 +1,20 @@
 //! Turns test results into grades, and stores them.
 //!
-//! 1. The test results of each submission ([`record`]) are stored in the grades folder ([`store`]).
-//! 2. For each student ([`member`]) and part, one submitted version counts ([`attempts`]). If newer
-//!    input would lower a grade, the work that counted before still does ([`keep`], [`ledger`]).
-//!    Copies of a published solution earn no points ([`released`]).
-//! 3. The rubric, late penalties and manual adjustments turn the results into grades
-//!    ([`gradebook`]).
+//! 1. A run records whose submission counts for each student and part ([`member`], `assignment`),
+//!    and tests the newest version and the [`earlier`] ones that may count. The results
+//!    ([`record`], [`attempts`]) are stored in the grades folder ([`store`]).
+//! 2. [`term`] calculates the grades ([`gradebook`]) from those records alone. `selection` finds
+//!    the versions with the best total after caps and penalties ([`late_days`]). Copies of a
+//!    published solution earn no points ([`released`]).
+//! 3. If newer input would lower a grade, the work that counted before still does ([`keep`],
+//!    [`ledger`]).
 //! 4. Whatever is in doubt is left to staff ([`questions`]).
 
+mod assignment;
 pub mod attempts;
 pub mod choices;
 pub mod decisions;
+pub mod earlier;
 pub mod gradebook;
 pub mod keep;
 pub mod late_days;
@@ -23,5 +27,7 @@ pub mod record;
 pub mod released;
 pub mod row;
 pub mod run_state;
+mod selection;
 pub mod store;
+pub mod term;
 mod warnings;

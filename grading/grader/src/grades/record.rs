@@ -113,6 +113,14 @@ impl PartResult {
         self.results.iter().any(|result| result.status == Status::NotGraded)
     }
 
+    pub(super) fn loses_data(&self) -> bool {
+        self.results.iter().any(|result| result.status == Status::Failed && result.loses_data)
+    }
+
+    pub(super) fn uncapped_points(&self) -> Points {
+        ScoredPart { name: "", results: &self.results, ceiling: None }.points()
+    }
+
     /// Returns the results with their cap, for the part with this name.
     pub fn scored<'a>(&'a self, name: &'a str) -> ScoredPart<'a> {
         ScoredPart { name, results: &self.results, ceiling: self.ceiling.clone() }

@@ -1,4 +1,4 @@
-//! A student's grade, and the record of the work that it is based on. `gradebook` calculates it.
+//! A student's grade, and the record of the work that it is based on. `term` calculates it.
 //!
 //! A *part* is a graded section of a lab, such as `lab2a`. For each part, the
 //! [ledger](super::ledger) has an `Entry` with the work that has counted so far. If a later run
@@ -9,7 +9,7 @@ use crate::grades::record::{PartResult, Seeds, Student};
 use crate::people::{Adjustment, Rubric};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A student's grade.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +24,8 @@ pub struct Row {
     pub late: BTreeMap<String, f64>,
     /// The student's late days, if the course has a late-day budget.
     pub late_days: Option<LateDays>,
+    /// The late parts that earn nothing and use no late days, because that gives the best total.
+    pub forfeited: BTreeSet<String>,
     /// Why this grade is incomplete or stale.
     pub caveats: Vec<String>,
     /// The parts for which work that was graded earlier still counts.
@@ -87,6 +89,9 @@ pub struct Entry {
     /// The free late days that the part has used. No other part takes them at the cost of points.
     #[serde(default)]
     pub(super) used_late_days: u64,
+    /// Whether the part was [forfeited](Row::forfeited).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_forfeited: bool,
     /// The course's rules at the time, to tell a changed rule from a withdrawn extension.
     pub(super) deadline: Option<Timestamp>,
     pub(super) grace: SignedDuration,

@@ -7,7 +7,6 @@
 pub(crate) mod cargo_config;
 pub mod cores;
 mod dropped;
-pub mod earlier;
 pub mod hidden;
 pub mod kit;
 pub mod original_tests;

@@ -11,6 +11,7 @@
 use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
+use crate::grades::earlier;
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::ledger::Ledger;
 use crate::grades::record::{
@@ -20,7 +21,6 @@ use crate::grades::released::Releases;
 use crate::grades::store::{Store, hash};
 use crate::intake::{Flag, History, Submission, SubmissionTime};
 use crate::people::Rubric;
-use crate::runner::earlier;
 use crate::runner::kit::Kit;
 use crate::runner::original_tests::{OriginalTests, original_scoring};
 use crate::runner::prepared::{KitArtifacts, PartConditions};
@@ -539,7 +539,7 @@ impl Session<'_> {
         files.is_some_and(|files| kit.is_solution(part, &files))
     }
 
-    /// Grades the [earlier](super::earlier) versions that may count, and replaces the attempts at
+    /// Grades the [`earlier`] versions that may count, and replaces the attempts at
     /// the parts of this run.
     fn grade_attempts(
         &self,

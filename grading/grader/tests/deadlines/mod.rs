@@ -1,6 +1,7 @@
 //! Tests of the late policy: when work was due, when it was handed in, and which version counts.
 
 mod due;
+mod model;
 mod policies;
 mod properties;
 mod settled;
@@ -11,12 +12,12 @@ use crate::delivery::row;
 use crate::grades::store;
 use crate::support::{listed_test, write_file, write_grades};
 use grader::grades::attempts::Attempt;
+use grader::grades::earlier::grade_versions;
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{Status, Student};
 use grader::grades::store::Store;
 use grader::intake::{Submission, SubmissionTime, TimeSource};
 use grader::people::{self, ClassList, Rubric};
-use grader::runner::earlier::grade_versions;
 use jiff::Timestamp;
 use scenario::line::Listed;
 use std::convert::Infallible;

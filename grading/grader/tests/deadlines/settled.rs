@@ -400,3 +400,76 @@ fn grades_without_times_keep_their_points() {
     term.run(&PARTS);
     assert_eq!([term.points("lena"), term.points("omar")], [[7.0, 4.0, 0.0], [4.0, 6.0, 0.0]]);
 }
+
+#[test]
+fn a_student_who_leaves_a_team_gets_none_of_its_later_work() {
+    for class_csv in ["id,group\nlena,team 1\npia,\n", "id,group\nlena,team 1\npia,team 3\n"] {
+        let mut term = Term::ungraded(RULES);
+        term.upload("lena", "2020-09-30 12:00", [4, 2, 0]);
+        term.run(&PARTS[..1]);
+        term.class_csv = class_csv.to_owned();
+        term.run(&PARTS[1..]);
+        assert_eq!(term.points("pia"), [8.0, 0.0, 0.0]);
+
+        // If she was never in the team, staff decide about the points that she has.
+        term.run(&PARTS);
+        assert_eq!(term.points("pia"), [8.0, 0.0, 0.0]);
+        assert!(term.row("pia").flag_messages()[0].contains("lena is no longer the student's"));
+        assert!(term.settle("pia lower"));
+        assert_eq!((term.points("pia"), term.row("pia").member.submission), ([0.0; 3], None));
+    }
+}
+
+#[test]
+fn a_student_who_joins_a_team_gets_none_of_its_earlier_work() {
+    for (first_list, own_points) in [
+        ("id\nlena\nomar\npia\n", 0.0),
+        ("id,group,extra days\nlena,team 1,\nomar,,\nzoe,team 1,9\n", 0.0),
+        (TEAM_OF_OMAR, 2.0),
+    ] {
+        let mut term = Term::ungraded(RULES);
+        term.class_csv = first_list.to_owned();
+        term.upload("lena", "2020-10-02 12:00", [5, 5, 5]);
+        term.upload("omar", "2020-09-30 12:00", [1, 0, 0]);
+        term.run(&PARTS[..1]);
+        term.class_csv = TEAM_OF_LENA.to_owned();
+        term.run(&PARTS[1..]);
+        assert_eq!(term.points("pia"), [own_points, 9.0, 10.0], "{first_list}");
+        term.run(&PARTS);
+        assert_eq!(term.points("pia"), [9.0, 9.0, 10.0], "{first_list}");
+    }
+}
+
+#[test]
+fn other_parts_keep_their_times_and_follow_extensions() {
+    let mut term = Term::ungraded(RULES);
+    term.class_csv = "id,login\n7,lena\n".to_owned();
+    term.upload("lena", "2020-10-03 12:00", [5; 3]);
+    term.run(&PARTS[..1]);
+    for (days, expected) in [(0, 8.0), (1, 9.0), (2, 10.0)] {
+        term.class_csv = format!("id,login,lab2a extension\ns{days},lena,{days}\n");
+        assert_eq!(term.run(&PARTS[2..]).rows.len(), 1);
+        assert_eq!(term.points(&format!("s{days}")), [expected, 0.0, 10.0]);
+    }
+}
+
+#[test]
+fn a_renamed_submission_is_not_another_student() {
+    let mut term = Term::ungraded(RULES);
+    for folder in ["lena", "vogt", "lvogt"] {
+        term.class_csv = format!("id,login\n7,{folder}\n");
+        term.uploads.clear();
+        term.upload(folder, "2020-09-30 12:00", [5; 3]);
+        assert_eq!(term.run(&PARTS).rows.len(), 1, "{folder}");
+    }
+}
+
+#[test]
+fn an_excused_lab_has_no_adjustments() {
+    let mut term = Term::new(RULES);
+    for part in ["lab2", "lab2b", "total"] {
+        crate::support::adjust(&term.store, "lena", part, 1.0, "talk");
+    }
+    term.class_csv = "id,excused\nlena,Lab 2\nomar,\n".to_owned();
+    assert_eq!(term.run(&PARTS).rows[0].points("").points, 1.0);
+}

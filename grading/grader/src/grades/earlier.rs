@@ -9,7 +9,7 @@
 
 use crate::grades::attempts::Attempt;
 use crate::grades::member::Member;
-use crate::grades::record::{PartResult, Points, Status, Student};
+use crate::grades::record::{Points, Student};
 use crate::intake::{SubmissionTime, TimeSource};
 use crate::people::{Rubric, add_days, days_late, is_before_last_day};
 use jiff::Timestamp;
@@ -37,8 +37,9 @@ impl<'a> Deadlines<'a> {
         submission: &str,
         part: &str,
     ) -> Option<Deadlines<'a>> {
-        let owners =
-            members.iter().filter(|member| member.submission.as_deref() == Some(submission));
+        let owners = members
+            .iter()
+            .filter(|member| member.submission_for(part).is_some_and(|id| id == submission));
         let timings = owners.clone().filter_map(|member| member.timing.get(part));
         let due: BTreeSet<_> =
             timings.flat_map(|timing| [timing.deadline + rubric.grace, timing.due]).collect();
@@ -53,13 +54,11 @@ impl<'a> Deadlines<'a> {
     /// submission was handed in.
     fn candidates(&self, lines: &[Vec<SubmissionTime>], newest: Timestamp) -> Vec<SubmissionTime> {
         let zone = self.rubric.time_zone();
-        let has_penalty = self.rubric.late.is_some() || self.rubric.last_day.is_some();
-        let last_day = if has_penalty { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
 
         // Take the last version before each deadline, and before the end of each late day.
         let mut candidates = Vec::new();
         for due in &self.due {
-            for days in 0..=last_day {
+            for days in 0..=MAX_LATE_DAYS {
                 let end = add_days(&zone, *due, days as f64);
                 if end >= newest {
                     break;
@@ -74,38 +73,23 @@ impl<'a> Deadlines<'a> {
         candidates
     }
 
-    /// Returns whether a version handed in at `time` could earn more than the `earlier` one, which
-    /// was handed in at `earlier_time`. `newest` is the result of the newest version.
-    fn may_improve(
-        &self,
-        time: Timestamp,
-        earlier_time: Timestamp,
-        earlier: &PartResult,
-        newest: &PartResult,
-    ) -> bool {
-        // Score the earlier result by itself, as an unnamed part. Nothing can improve on full
-        // points.
-        let mut student =
-            Student { id: String::new(), parts: [(String::new(), earlier.clone())].into() };
-        student.apply_rubric(self.rubric);
-        let Points { points, max, .. } = student.total();
-        if points >= max {
-            return false;
+    /// Returns whether a version handed in at `time` could give a higher total than an `earlier`
+    /// one. `spared` is the most that later parts could gain if this part took their caps.
+    fn may_improve(&self, time: Timestamp, earlier: &Outcome, spared: f64) -> bool {
+        let Points { points, max, .. } = earlier.points;
+        // Neither a cap nor late days can be priced without the other parts.
+        let is_late = self.due.first().is_some_and(|due| earlier.time > *due);
+        if spared > 0.0 && (earlier.cap_cost.is_some() || (is_late && self.budget > 0)) {
+            return true;
         }
-
-        // If the version that was on time passes the same tests as the newest, assume that the
-        // versions in between do too. This applies only to the course's deadline, so that an
-        // extension never removes a candidate.
-        let was_on_time = self.due.first().is_some_and(|due| earlier_time <= *due);
-        let is_unchanged = statuses(earlier) == statuses(newest) && !earlier.has_ungraded_tests();
-        if points > 0.0 && was_on_time && is_unchanged {
+        if points >= max && spared == 0.0 {
             return false;
         }
 
         // Compare this version under the most lenient terms with the earlier one under the
         // strictest, so that no version that could count is skipped.
         let best_case = self.after_penalty(max, max, self.due.last(), time, self.budget);
-        best_case > self.after_penalty(points, max, self.due.first(), earlier_time, 0)
+        best_case + spared > self.after_penalty(points, max, self.due.first(), earlier.time, 0)
     }
 
     /// Returns what remains of the points of work from this time.
@@ -133,8 +117,38 @@ fn last_version(line: &[SubmissionTime], end: Timestamp) -> Option<&SubmissionTi
     line.iter().rev().filter(|version| version.time <= end).max_by_key(|version| version.time)
 }
 
-fn statuses(result: &PartResult) -> Vec<Status> {
-    result.results.iter().map(|test| test.status).collect()
+/// What a graded version earns in one part, by itself and without a late penalty.
+struct Outcome {
+    part: String,
+    time: Timestamp,
+    points: Points,
+    /// The most that a cap can cost it, if it loses data.
+    cap_cost: Option<f64>,
+}
+
+fn outcomes(attempt: &Attempt, rubric: &Rubric) -> Vec<Outcome> {
+    let mut outcomes = Vec::new();
+    for (part, result) in attempt.results.parts.clone() {
+        let mut alone = Student { id: String::new(), parts: [(part.clone(), result)].into() };
+        alone.apply_rubric(rubric);
+        let result = &alone.parts[&part];
+        let points = alone.total();
+        let uncapped = result.uncapped_points();
+        let cost = uncapped.points + uncapped.ungraded - points.points;
+        let cap_cost = result.loses_data().then_some(cost);
+        outcomes.push(Outcome { part, time: attempt.submitted.time, points, cap_cost });
+    }
+    outcomes
+}
+
+/// Returns the most that caps can cost the parts after this one.
+fn cost_of_later_caps(part: &String, known: &[Outcome]) -> f64 {
+    let mut by_part: BTreeMap<&String, f64> = BTreeMap::new();
+    for outcome in known.iter().filter(|outcome| outcome.part > *part) {
+        let cost = by_part.entry(&outcome.part).or_default();
+        *cost = cost.max(outcome.cap_cost.unwrap_or(0.0));
+    }
+    by_part.values().sum()
 }
 
 /// A version, and the parts in which it may count.
@@ -175,23 +189,32 @@ pub fn grade_versions<E>(
     }
 
     // Grade them from the oldest, each only in the parts where it could beat all those before it.
-    let mut attempts: Vec<Attempt> = Vec::new();
-    for Candidate { version, mut parts } in versions.into_values() {
-        parts.retain(|part| {
-            attempts.iter().all(|attempt| {
-                let Some(earlier) = attempt.results.parts.get(part) else { return true };
-                let earlier_time = attempt.submitted.time;
-                deadlines[part].may_improve(version.time, earlier_time, earlier, &results[part])
-            })
-        });
-        if parts.is_empty() {
-            continue;
+    // A newly found cap can make a skipped version useful, so repeat until nothing is added.
+    let mut known = outcomes(newest, rubric);
+    let mut attempts = Vec::new();
+    loop {
+        let count = attempts.len();
+        for Candidate { version, parts } in versions.values_mut() {
+            let may_count = |part: &mut String| {
+                let spared = cost_of_later_caps(part, &known);
+                let mut earlier =
+                    known.iter().filter(|other| other.part == *part && other.time <= version.time);
+                earlier.all(|other| deadlines[&*part].may_improve(version.time, other, spared))
+            };
+            let useful: Vec<String> = parts.extract_if(.., may_count).collect();
+            if !useful.is_empty()
+                && let Some(results) = grade(version, &useful)?
+            {
+                let attempt = Attempt { submitted: version.clone(), results };
+                known.extend(outcomes(&attempt, rubric));
+                attempts.push(attempt);
+            }
         }
-        if let Some(results) = grade(&version, &parts)? {
-            attempts.push(Attempt { submitted: version, results });
+        if attempts.len() == count {
+            attempts.sort_by_key(|attempt| attempt.submitted.time);
+            return Ok(attempts);
         }
     }
-    Ok(attempts)
 }
 
 /// Like [`grade_versions`]. If one of those versions `is_copy` of a part's released solution, this
@@ -246,7 +269,7 @@ pub fn grade_versions_and_own_work<E>(
 
 /// Whether an attempt from an earlier run is still an earlier version of this submission, with a
 /// time as reliable as its own. `has_same_files` is whether the two are identical.
-pub(super) fn still_applies(
+pub(crate) fn still_applies(
     stored: &Attempt,
     newest: &SubmissionTime,
     has_same_files: bool,

@@ -1,0 +1,280 @@
+//! Calculates the grades of a class from what its grades folder has recorded.
+//!
+//! Invariant: [`Term::grades`] is a pure function. It reads no file and no clock, and runs no test.
+
+use crate::grades::attempts::Attempt;
+use crate::grades::choices::Choices;
+use crate::grades::decisions::Decisions;
+use crate::grades::gradebook::{Gradebook, RUBRIC_FILE};
+use crate::grades::ledger::Ledger;
+use crate::grades::member::{Member, PEOPLE_FILE, SHARD_FILE};
+use crate::grades::record::{Student, lab};
+use crate::grades::released::Releases;
+use crate::grades::row::Row;
+use crate::grades::run_state::RunState;
+use crate::grades::store::Store;
+use crate::grades::{keep, selection};
+use crate::people::{Adjustment, Adjustments, Index, Person, Rubric};
+use labs::error::CliError;
+use labs::student_files::StudentFiles;
+use labs::targets::Workspace;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Everything that the grades of a class depend on.
+#[derive(Clone, Debug, Default)]
+pub struct Term {
+    /// The course's rules.
+    pub rubric: Rubric,
+    /// The parts that adjustments can name. If empty, they can name any.
+    pub known_parts: Vec<String>,
+    /// The class list, with each student's submissions and deadlines.
+    pub members: Vec<Member>,
+    /// The recorded versions and their results.
+    pub versions: Versions,
+    /// The work that has counted so far.
+    pub ledger: Ledger,
+    /// The released solutions.
+    pub releases: Releases,
+    /// What the runs set out to grade.
+    pub state: RunState,
+    /// Whether other machines grade some of the class.
+    pub is_shard: bool,
+    /// Staff's decisions on held submissions.
+    pub decisions: Decisions,
+    /// The commits that staff have chosen.
+    pub choices: Choices,
+    /// The points that staff have added or deducted.
+    pub adjustments: Vec<Adjustment>,
+}
+
+/// The results of all versions of all submissions, by submission ID.
+#[derive(Clone, Debug, Default)]
+pub struct Versions {
+    /// The newest version for each part.
+    pub newest: BTreeMap<String, Student>,
+    /// The versions that may count instead, oldest first.
+    pub attempts: BTreeMap<String, Vec<Attempt>>,
+}
+
+impl Gradebook {
+    /// Loads the gradebook from this grades folder.
+    ///
+    /// # Errors
+    /// Returns an error if one of its files cannot be read.
+    pub fn load(store: &Store) -> Result<Gradebook, CliError> {
+        Ok(Gradebook { folder: store.path.clone(), ..Term::load(store)?.grades() })
+    }
+}
+
+impl Term {
+    fn load(store: &Store) -> Result<Term, CliError> {
+        let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
+        rubric.hidden = &rubric.hidden - &store.published_tests()?;
+        let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?.entries;
+
+        let mut versions = Versions::default();
+        for student in store.students()? {
+            versions.attempts.insert(student.id.clone(), store.attempts(&student.id)?);
+            versions.newest.insert(student.id.clone(), student);
+        }
+
+        Ok(Term {
+            rubric,
+            known_parts: if adjustments.is_empty() { Vec::new() } else { course_parts() },
+            members: store.read_json(PEOPLE_FILE)?.unwrap_or_default(),
+            versions,
+            ledger: Ledger::load(store)?,
+            releases: Releases::load(store)?,
+            state: RunState::load(store)?,
+            is_shard: store.path.join(SHARD_FILE).is_file(),
+            decisions: Decisions::load(store)?,
+            choices: Choices::load(store)?,
+            adjustments,
+        })
+    }
+
+    /// Calculates every student's grade.
+    pub fn grades(mut self) -> Gradebook {
+        self.score_versions();
+        self.add_unlisted_members();
+        let with_copies = self.withhold_matches();
+        let (adjustments, unmatched_adjustments) = self.distribute_adjustments();
+
+        let mut rows = Vec::new();
+        for (member, adjustments) in self.members.iter().zip(adjustments) {
+            // Submissions that other machines grade would otherwise appear with zero points.
+            let has_no_results =
+                member.submission.as_ref().is_some_and(|id| !self.versions.newest.contains_key(id));
+            if member.standing.has_left || (self.is_shard && has_no_results) {
+                continue;
+            }
+            rows.push(self.grade(member, adjustments, with_copies.as_ref()));
+        }
+
+        let mut gradebook =
+            Gradebook { rows, rubric: self.rubric, unmatched_adjustments, ..Gradebook::default() };
+        self.state.add_caveats(&mut gradebook);
+        gradebook
+    }
+
+    /// Calculates one student's grade.
+    fn grade(
+        &self,
+        member: &Member,
+        adjustments: Vec<Adjustment>,
+        with_copies: Option<&Versions>,
+    ) -> Row {
+        let entries = self.ledger.entries(member);
+        let rubric = self.rubric.clone();
+        let blank = Row { member: member.clone(), adjustments, entries, rubric, ..Row::default() };
+
+        let usual = self.usual_grade(&blank, &self.versions);
+        let mut row = keep::apply(usual, &self.state, &self.decisions, &self.releases);
+
+        // Tell staff what the points would be if they accepted what is in doubt.
+        if let Some(versions) = with_copies {
+            self.releases.add_flags(&mut row, &self.usual_grade(&blank, versions));
+        }
+        row.after_release = self.releases.later_parts(&row);
+
+        if row.student.parts.is_empty() && !row.member.unsubmitted.is_empty() {
+            row.member.submission = None;
+        }
+        row
+    }
+
+    /// Fills in a `blank` row from these versions alone, without the ledger's earlier work.
+    fn usual_grade(&self, blank: &Row, versions: &Versions) -> Row {
+        let mut row = blank.clone();
+        row.student = versions.newest_for(&row.member);
+
+        // Drop the parts from which the student is excused.
+        let Member { standing, late, timing, flags, .. } = &mut row.member;
+        row.student.parts.retain(|part, _| !standing.is_excused(part));
+        row.adjustments.retain(|adjustment| !standing.is_excused(&adjustment.part));
+        late.retain(|part, _| !standing.is_excused(part));
+        timing.retain(|part, _| !standing.is_excused(part));
+        flags.retain(|part, _| !standing.is_excused(part));
+
+        self.choices.apply(&mut row.member, &row.student);
+        selection::choose(&mut row, |id| versions.attempts.get(id).into_iter().flatten().collect());
+        row.finish()
+    }
+
+    /// Applies staff's decisions and the rubric to every version.
+    fn score_versions(&mut self) {
+        for Attempt { results, .. } in self.versions.attempts.values_mut().flatten() {
+            // Where staff have chosen a version, no other attempt competes with it.
+            results.parts.retain(|part, _| self.choices.version(&results.id, part).is_none());
+        }
+        for version in self.versions.all_mut() {
+            self.decisions.apply(version);
+        }
+
+        self.state.mark_pending(&mut self.versions.newest, &self.choices);
+        for version in self.versions.all_mut() {
+            version.apply_rubric(&self.rubric);
+        }
+    }
+
+    /// Takes the points from the copies of released solutions. If there are any, returns the
+    /// versions as they were.
+    fn withhold_matches(&mut self) -> Option<Versions> {
+        if !self.releases.has_matches() {
+            return None;
+        }
+        let with_copies = self.versions.clone();
+        for version in self.versions.all_mut() {
+            self.releases.withhold(version, &self.choices);
+        }
+        Some(with_copies)
+    }
+
+    /// Adds a member for each graded submission that has never counted for anybody.
+    fn add_unlisted_members(&mut self) {
+        let mut listed = BTreeSet::new();
+        for member in self.members.iter().filter(|member| member.submission.is_some()) {
+            // A submission with the ID of a student who has another one is their earlier work.
+            listed.insert(member.id.clone());
+            listed.extend(member.submissions().chain(&member.replaced).cloned());
+        }
+        for id in self.versions.newest.keys().filter(|id| !listed.contains(*id)) {
+            let submission = Some(id.clone());
+            self.members.push(Member { id: id.clone(), submission, ..Member::default() });
+        }
+    }
+
+    /// Returns the adjustments of each member, and those that match no member or no part.
+    fn distribute_adjustments(&self) -> (Vec<Vec<Adjustment>>, Vec<Adjustment>) {
+        let people: Vec<Person> = self.members.iter().map(Member::person).collect();
+        let index = Index::new(&people);
+        let mut by_member = vec![Vec::new(); people.len()];
+        let mut unmatched = Vec::new();
+
+        for adjustment in &self.adjustments {
+            // If a student and a submission have the same ID, the student takes precedence.
+            let owners = match index.resolve_id(&adjustment.id) {
+                Some(people) => people.iter().copied().collect(),
+                None => self.submitters(&adjustment.id, &adjustment.part),
+            };
+            if owners.is_empty() || !self.is_part(&adjustment.part) {
+                unmatched.push(adjustment.clone());
+                continue;
+            }
+            for position in owners {
+                by_member[position].push(adjustment.clone());
+            }
+        }
+        (by_member, unmatched)
+    }
+
+    /// Returns the positions of the members for whom a submission counts in a part.
+    fn submitters(&self, submission: &str, part: &str) -> Vec<usize> {
+        let mut positions = Vec::new();
+        for (position, member) in self.members.iter().enumerate() {
+            if member.submission_for(part).is_some_and(|id| id.eq_ignore_ascii_case(submission)) {
+                positions.push(position);
+            }
+        }
+        positions
+    }
+
+    /// Returns whether points can be given for this name: a part, a lab or the total.
+    fn is_part(&self, name: &str) -> bool {
+        name == "total"
+            || self.known_parts.is_empty()
+            || self.known_parts.iter().any(|part| part == name || lab(part) == name)
+    }
+}
+
+impl Versions {
+    fn all_mut(&mut self) -> impl Iterator<Item = &mut Student> {
+        let earlier = self.attempts.values_mut().flatten().map(|attempt| &mut attempt.results);
+        self.newest.values_mut().chain(earlier)
+    }
+
+    /// Returns, for each part, the newest results of the submission that counts for a student.
+    fn newest_for(&self, member: &Member) -> Student {
+        let mut student = Student::default();
+        for version in member.submissions().filter_map(|id| self.newest.get(id)) {
+            // Combined results do not correspond to a single submission.
+            student.id.clone_from(if member.earlier.is_empty() { &version.id } else { &member.id });
+            for (part, result) in &version.parts {
+                if member.submission_for(part) == Some(&version.id) {
+                    student.parts.insert(part.clone(), result.clone());
+                }
+            }
+        }
+        student
+    }
+}
+
+/// Returns the parts of the course. The list is empty where the course tree is unavailable, for
+/// example on a platform.
+fn course_parts() -> Vec<String> {
+    let course =
+        Workspace::current().ok().and_then(|workspace| StudentFiles::load(&workspace.root).ok());
+    course
+        .map(|student_files| student_files.parts.into_iter().map(|part| part.lab).collect())
+        .unwrap_or_default()
+}
