@@ -8,6 +8,7 @@ mod deadlines;
 mod deductions;
 mod delivery;
 mod grades;
+mod imports;
 mod intake;
 mod people;
 mod printing;

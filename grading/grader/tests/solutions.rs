@@ -78,7 +78,7 @@ fn a_match_earns_nothing_until_staff_accept_it() {
     let (points, flags) = finish_run(&store);
     assert!(points == 0.0 && flags.contains("it earns 11.25 points"), "{points} {flags}");
 
-    let own = Attempt { submitted: at_hour(-5), results: version(&store, CODE, [Failed, Passed]) };
+    let own = Attempt::new(at_hour(-5), version(&store, CODE, [Failed, Passed]));
     store.save_attempts("ana", &[own]).expect("the folder is writable");
     assert_eq!(finish_run(&store), (2.5, flags));
 
@@ -92,8 +92,7 @@ fn a_match_earns_nothing_until_staff_accept_it() {
 fn an_earlier_version_is_compared_too_and_other_work_is_listed() {
     let (_folder, store) = after_release();
     hand_in(&store, CODE);
-    let copy =
-        Attempt { submitted: at_hour(-5), results: version(&store, &solution(), [Passed; 2]) };
+    let copy = Attempt::new(at_hour(-5), version(&store, &solution(), [Passed; 2]));
     store.save_attempts("ana", &[copy]).expect("the folder is writable");
 
     let (points, flags) = finish_run(&store);
@@ -129,7 +128,7 @@ fn a_match_from_before_the_release_keeps_its_points() {
     assert!(points == 11.25 && flags.contains("solution, which would lower"), "{points} {flags}");
     assert_eq!(load_grades(&store).release_note(), None);
 
-    let own = Attempt { submitted: at_hour(-5), results: version(&store, CODE, [Failed, Passed]) };
+    let own = Attempt::new(at_hour(-5), version(&store, CODE, [Failed, Passed]));
     store.save_attempts("ana", &[own]).expect("the folder is writable");
     assert!(finish_run(&store).1.ends_with("The earlier work matches the released solution."));
     grade(&store, "settle ana lower");
@@ -171,7 +170,7 @@ fn the_last_own_work_before_a_copy_is_graded() {
         let first_copy = at_hour(expected + 1).time;
         let line = hours.iter().rev().map(|hour| at_hour(*hour)).collect();
         let results = student("ana", [Passed; 2], "");
-        let newest = Attempt { submitted: at_hour(hours[hours.len() - 1]), results };
+        let newest = Attempt::new(at_hour(hours[hours.len() - 1]), results);
         let Ok(attempts) = grade_versions_and_own_work(
             &gradebook.rubric,
             &members,

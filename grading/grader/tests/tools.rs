@@ -1,5 +1,6 @@
 //! The tests that need git.
 
+mod candidates;
 mod clone;
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod intake;
@@ -12,6 +13,10 @@ mod support;
 
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![
+        candidates::the_points_of_a_backdated_commit_wait_for_a_decision,
+        candidates::only_the_points_that_depend_on_a_date_wait,
+        candidates::an_upload_remains_a_candidate,
+        candidates::own_work_replaces_a_copy_of_the_solution,
         clone::repositories_are_cloned_and_updated_whatever_their_branch,
         clone::rewritten_history_stays_available,
         clone::nothing_but_plain_clones_is_touched,

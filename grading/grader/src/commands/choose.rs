@@ -15,7 +15,7 @@ use crate::grades::lookup;
 use crate::grades::record::Student;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::intake::{self, History, TimeSource};
+use crate::intake::{self, Concern, Flag, History, TimeSource};
 use crate::people::{Rubric, format_time};
 use crate::report::summary;
 use crate::runner::kit::Kit;
@@ -46,7 +46,7 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
         }
         (_, None) => {
             for student in &students {
-                dismiss_flags(&store, student)?;
+                dismiss_flags(&store, student, &row)?;
             }
             summary::write(&store)?
         }
@@ -106,14 +106,22 @@ fn choose_commit(
 }
 
 /// Dismisses the flags of these results, and withdraws any earlier choice of a commit.
-fn dismiss_flags(store: &Store, student: &Student) -> Result<(), CliError> {
+fn dismiss_flags(store: &Store, student: &Student, row: &Row) -> Result<(), CliError> {
     let Student { id, parts } = student;
     // Read the stored flags, because the gradebook omits those that were dismissed before.
     let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
     for part in parts.keys() {
         let owners = members.iter().filter(|member| member.submission_for(part) == Some(id));
-        let flags = owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
-        if Choices::load(store)?.version(id, part).is_some() {
+        let mut flags: Vec<Flag> =
+            owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
+
+        // The flags of backdated commits are calculated with the grades.
+        let choices = Choices::load(store)?;
+        let known =
+            row.member.flags.get(part).into_iter().flatten().chain(choices.dismissed(id, part));
+        flags.extend(known.filter(|flag| matches!(flag.concern, Concern::Backdated(_))).cloned());
+
+        if choices.version(id, part).is_some() {
             allow_lower_points(store, id, part)?;
             note!("the choice for {part} is withdrawn. Repeat `cargo grade run` to grade it again");
         }

@@ -9,6 +9,7 @@ use crate::commands::diff;
 use crate::commands::dry_run;
 use crate::commands::regrade::{self, Regrade};
 use crate::delivery::machines;
+use crate::grades::backdated;
 use crate::grades::choices::Choices;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::ledger::Ledger;
@@ -168,6 +169,9 @@ impl Run<'_> {
         let mut compared_parts = Vec::new();
         if arguments.dry_run {
             compared_parts.extend(releases.parts().filter(|part| parts.contains(part)).cloned());
+        }
+        for submission in &mut contents.submissions {
+            backdated::correct_time(submission, &store, &kit.student_files)?;
         }
         let hashes = inspect(&mut contents, &kit, &compared_parts);
 

@@ -228,6 +228,7 @@ pub fn record_decision(
             part: Some(name.clone()),
             files: part.files.clone(),
             notes: part.notes.clone(),
+            tests: Some(part.ungraded_tests().cloned().collect()),
             verdict: arguments.verdict,
             reason: arguments.reason.clone().unwrap_or_default(),
         });

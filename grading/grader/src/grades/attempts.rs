@@ -3,6 +3,7 @@
 use crate::grades::record::Student;
 use crate::grades::store::Store;
 use crate::intake::SubmissionTime;
+use jiff::Timestamp;
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,16 @@ pub struct Attempt {
     pub submitted: SubmissionTime,
     /// The results.
     pub results: Student,
+    /// The fetch that lacked this commit, if it is [backdated](super::backdated).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_at: Option<Timestamp>,
+}
+
+impl Attempt {
+    /// Creates an attempt whose time is not in doubt.
+    pub fn new(submitted: SubmissionTime, results: Student) -> Attempt {
+        Attempt { submitted, results, missing_at: None }
+    }
 }
 
 impl Store {

@@ -46,6 +46,10 @@ pub struct Decision {
     /// The notes on the reviewed files, used to identify a submission that has no readable files.
     #[serde(default)]
     pub notes: Vec<String>,
+    /// The tests that were not graded. If a later fault affects others, staff are asked again. Kits
+    /// up to 0.5.0 did not record them, and their decisions apply to all tests.
+    #[serde(default)]
+    pub tests: Option<BTreeSet<String>>,
     /// The decision.
     pub verdict: Verdict,
     /// The reason, which is shown to the student.
@@ -127,6 +131,9 @@ impl Decisions {
             }
 
             for result in results.iter_mut().filter(|result| result.status == Status::NotGraded) {
+                if decision.tests.as_ref().is_some_and(|tests| !tests.contains(&result.test)) {
+                    continue;
+                }
                 // If staff gave no reason, show the reason why the test was held.
                 let reason = if decision.reason.is_empty() {
                     result.reason.as_deref().unwrap_or_default()
@@ -136,6 +143,8 @@ impl Decisions {
                 result.reason =
                     Some(format!("An instructor reviewed this and awarded no points: {reason}"));
                 result.status = Status::Failed;
+                // The class's page shows one reason for each cause, and this one is private.
+                result.cause = None;
             }
         }
     }

@@ -10,7 +10,7 @@
 use crate::grades::attempts::Attempt;
 use crate::grades::member::Member;
 use crate::grades::record::{Points, Student};
-use crate::intake::{SubmissionTime, TimeSource};
+use crate::intake::SubmissionTime;
 use crate::people::{Rubric, add_days, days_late, is_before_last_day};
 use jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -205,7 +205,7 @@ pub fn grade_versions<E>(
             if !useful.is_empty()
                 && let Some(results) = grade(version, &useful)?
             {
-                let attempt = Attempt { submitted: version.clone(), results };
+                let attempt = Attempt::new(version.clone(), results);
                 known.extend(outcomes(&attempt, rubric));
                 attempts.push(attempt);
             }
@@ -253,7 +253,7 @@ pub fn grade_versions_and_own_work<E>(
         let Some(submitted) = newest_own.cloned() else { continue };
 
         // Grade it as if it were the newest, together with the versions before it.
-        let mut own = Attempt { submitted, results: newest.results.clone() };
+        let mut own = Attempt::new(submitted, newest.results.clone());
         own.results.parts.retain(|name, _| name == part);
         if own.submitted != newest.submitted {
             let Some(results) = grade(&own.submitted, std::slice::from_ref(part))? else {
@@ -265,19 +265,4 @@ pub fn grade_versions_and_own_work<E>(
         attempts.extend(grade_versions(rubric, members, &own, &own_lines, &mut grade)?);
     }
     Ok(attempts)
-}
-
-/// Whether an attempt from an earlier run is still an earlier version of this submission, with a
-/// time as reliable as its own. `has_same_files` is whether the two are identical.
-pub(crate) fn still_applies(
-    stored: &Attempt,
-    newest: &SubmissionTime,
-    has_same_files: bool,
-) -> bool {
-    // A commit's date, which students can set, does not compete with a time from another source.
-    let is_overruled =
-        stored.submitted.source == TimeSource::Commit && newest.source != TimeSource::Commit;
-    // If staff list a new time for the same files, it corrects the stored one.
-    let is_corrected = newest.source == TimeSource::List && has_same_files;
-    stored.submitted.time < newest.time && !is_overruled && !is_corrected
 }

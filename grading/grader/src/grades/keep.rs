@@ -12,7 +12,7 @@ use crate::grades::record::{PartResult, Seeds, Status, Student, TestResult, form
 use crate::grades::released::{self, Releases};
 use crate::grades::row::{Entry, Kept, Row};
 use crate::grades::run_state::{self, RunState};
-use crate::intake::{Concern, Flag, TimeSource};
+use crate::intake::{Concern, Flag};
 use crate::people::format_time;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -274,7 +274,7 @@ fn is_later_upload(current: &Row, kept: &Row, part: &str) -> bool {
         && current.member.submission_for(part) == Some(&entry.submission);
     let is_later =
         entry.first_seen < newest.time && recorded.time < newest.time && new.due < newest.time;
-    has_same_terms && is_later && recorded.source != TimeSource::Commit
+    has_same_terms && is_later && !recorded.source.is_repository()
 }
 
 /// Says what has changed since a part was recorded.

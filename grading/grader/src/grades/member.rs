@@ -6,7 +6,7 @@
 //! grading one lab does not lose the submissions and times of another.
 
 use crate::grades::store::Store;
-use crate::intake::{Concern, Flag, Platform, Submission, SubmissionTime, TimeSource};
+use crate::intake::{Concern, Flag, Platform, Submission, SubmissionTime};
 use crate::people::{
     MatchedClass, MatchedStudent, Person, Rubric, Standing, days_late, format_time,
 };
@@ -164,7 +164,7 @@ impl Member {
     }
 
     /// Sets the submission that counts for a part.
-    pub(super) fn assign(&mut self, part: &str, submission: Option<&String>) {
+    pub(crate) fn assign(&mut self, part: &str, submission: Option<&String>) {
         self.earlier.remove(part);
         self.unsubmitted.remove(part);
         let Some(id) = submission else {
@@ -262,7 +262,7 @@ fn flags_for(
     rubric: &Rubric,
 ) -> Vec<Flag> {
     let has_commit_time =
-        submission.submitted().is_some_and(|submitted| submitted.source == TimeSource::Commit);
+        submission.submitted().is_some_and(|submitted| submitted.source.is_repository());
     // A doubt about a commit's date matters only if that date decides how late the part is.
     let due = if has_commit_time { timing.map(|timing| timing.due) } else { None };
     let days = |time: Option<Timestamp>| match (due, time) {

@@ -1,8 +1,8 @@
 //! Turns test results into grades, and stores them.
 //!
 //! 1. A run records whose submission counts for each student and part ([`member`], `assignment`),
-//!    and tests the newest version and the [`earlier`] ones that may count. The results
-//!    ([`record`], [`attempts`]) are stored in the grades folder ([`store`]).
+//!    and tests the newest version and the others that may count ([`candidates`], [`earlier`]). The
+//!    results ([`record`], [`attempts`]) are stored in the grades folder ([`store`]).
 //! 2. [`term`] calculates the grades ([`gradebook`]) from those records alone. `selection` finds
 //!    the versions with the best total after caps and penalties ([`late_days`]). Copies of a
 //!    published solution earn no points ([`released`]).
@@ -12,6 +12,8 @@
 
 mod assignment;
 pub mod attempts;
+pub mod backdated;
+pub mod candidates;
 pub mod choices;
 pub mod decisions;
 pub mod earlier;

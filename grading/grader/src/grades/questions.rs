@@ -72,7 +72,8 @@ impl Gradebook {
         for FlagGroup { flag, parts } in row.grouped_flags() {
             let options: String = parts.iter().map(|part| format!(" --part {part}")).collect();
             let choose = format!("choose {id} {}", parts[0]);
-            let commands = match flag.concern {
+            let commands = match &flag.concern {
+                Concern::Backdated(commit) => [format!("{choose} {commit:.12}"), choose],
                 Concern::Lower => {
                     ["keep", "lower"].map(|verdict| format!("settle {id} {verdict}{options}"))
                 }

@@ -110,7 +110,12 @@ pub(crate) fn is_selected(part: &str, prefixes: &[String]) -> bool {
 
 impl PartResult {
     pub(crate) fn has_ungraded_tests(&self) -> bool {
-        self.results.iter().any(|result| result.status == Status::NotGraded)
+        self.ungraded_tests().next().is_some()
+    }
+
+    pub(crate) fn ungraded_tests(&self) -> impl Iterator<Item = &String> {
+        let ungraded = self.results.iter().filter(|result| result.status == Status::NotGraded);
+        ungraded.map(|result| &result.test)
     }
 
     pub(super) fn loses_data(&self) -> bool {

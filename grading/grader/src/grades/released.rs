@@ -13,7 +13,7 @@ use crate::grades::record::{PartResult, Status, Student, format_points};
 use crate::grades::row::Row;
 use crate::grades::run_state::is_pending;
 use crate::grades::store::Store;
-use crate::intake::{Concern, Flag, TimeSource};
+use crate::intake::{Concern, Flag};
 use jiff::Timestamp;
 use labs::error::CliError;
 use labs::files::Files;
@@ -205,7 +205,7 @@ impl Store {
 fn is_from_before(member: &Member, part: &str, release: Timestamp) -> bool {
     let submitted = member.timing.get(part).and_then(|timing| timing.submitted.as_ref());
     submitted.is_some_and(|submitted| {
-        let is_reliable = submitted.source != TimeSource::Commit || !member.late.contains_key(part);
+        let is_reliable = !submitted.source.is_repository() || !member.late.contains_key(part);
         is_reliable && submitted.time <= release
     })
 }

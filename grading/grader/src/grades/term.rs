@@ -13,7 +13,7 @@ use crate::grades::released::Releases;
 use crate::grades::row::Row;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::grades::{keep, selection};
+use crate::grades::{backdated, keep, selection};
 use crate::people::{Adjustment, Adjustments, Index, Person, Rubric};
 use labs::error::CliError;
 use labs::student_files::StudentFiles;
@@ -54,6 +54,13 @@ pub struct Versions {
     pub newest: BTreeMap<String, Student>,
     /// The versions that may count instead, oldest first.
     pub attempts: BTreeMap<String, Vec<Attempt>>,
+}
+
+/// Whether [`backdated`] commits count with their own dates.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dates {
+    Checked,
+    Believed,
 }
 
 impl Gradebook {
@@ -128,12 +135,18 @@ impl Term {
         let rubric = self.rubric.clone();
         let blank = Row { member: member.clone(), adjustments, entries, rubric, ..Row::default() };
 
-        let usual = self.usual_grade(&blank, &self.versions);
+        let usual = self.usual_grade(&blank, &self.versions, Dates::Checked);
         let mut row = keep::apply(usual, &self.state, &self.decisions, &self.releases);
 
         // Tell staff what the points would be if they accepted what is in doubt.
         if let Some(versions) = with_copies {
-            self.releases.add_flags(&mut row, &self.usual_grade(&blank, versions));
+            self.releases.add_flags(&mut row, &self.usual_grade(&blank, versions, Dates::Checked));
+        }
+        let mut attempts = member.submissions().flat_map(|id| self.versions.attempts_of(id));
+        if attempts.any(|attempt| attempt.missing_at.is_some()) {
+            let as_dated = self.usual_grade(&blank, &self.versions, Dates::Believed);
+            let as_dated = keep::apply(as_dated, &self.state, &self.decisions, &self.releases);
+            backdated::add_flags(&mut row, &as_dated, &self.versions.attempts, &self.choices);
         }
         row.after_release = self.releases.later_parts(&row);
 
@@ -144,7 +157,7 @@ impl Term {
     }
 
     /// Fills in a `blank` row from these versions alone, without the ledger's earlier work.
-    fn usual_grade(&self, blank: &Row, versions: &Versions) -> Row {
+    fn usual_grade(&self, blank: &Row, versions: &Versions, dates: Dates) -> Row {
         let mut row = blank.clone();
         row.student = versions.newest_for(&row.member);
 
@@ -157,7 +170,11 @@ impl Term {
         flags.retain(|part, _| !standing.is_excused(part));
 
         self.choices.apply(&mut row.member, &row.student);
-        selection::choose(&mut row, |id| versions.attempts.get(id).into_iter().flatten().collect());
+        let may_count =
+            |attempt: &&Attempt| dates == Dates::Believed || attempt.missing_at.is_none();
+        selection::choose(&mut row, |id| {
+            versions.attempts_of(id).iter().filter(may_count).collect()
+        });
         row.finish()
     }
 
@@ -248,6 +265,10 @@ impl Term {
 }
 
 impl Versions {
+    fn attempts_of(&self, submission: &str) -> &[Attempt] {
+        self.attempts.get(submission).map_or(&[], Vec::as_slice)
+    }
+
     fn all_mut(&mut self) -> impl Iterator<Item = &mut Student> {
         let earlier = self.attempts.values_mut().flatten().map(|attempt| &mut attempt.results);
         self.newest.values_mut().chain(earlier)

@@ -42,6 +42,8 @@ pub enum Concern {
     Lower,
     /// The newest work is held for review, so the earlier work still counts.
     Held,
+    /// Points depend on the date of this commit, which is before a fetch that lacked it.
+    Backdated(String),
 }
 
 impl Flag {

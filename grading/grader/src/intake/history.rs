@@ -178,7 +178,7 @@ impl History {
 impl Submission {
     /// Returns whether the submission's time is the date of a commit.
     fn has_commit_time(&self) -> bool {
-        self.submitted().is_some_and(|submitted| submitted.source == TimeSource::Commit)
+        self.submitted().is_some_and(|submitted| submitted.source.is_repository())
     }
 
     /// Extracts the student files, and sets the submission's flags.

@@ -64,6 +64,15 @@ pub enum TimeSource {
     List,
     /// The date of a commit, which students can set.
     Commit,
+    /// The last fetch that lacked a commit, although the commit is dated before it.
+    Fetch,
+}
+
+impl TimeSource {
+    /// Returns whether the time is that of a commit, which may have been pushed later.
+    pub(crate) fn is_repository(self) -> bool {
+        matches!(self, TimeSource::Commit | TimeSource::Fetch)
+    }
 }
 
 impl std::fmt::Display for TimeSource {
@@ -72,6 +81,7 @@ impl std::fmt::Display for TimeSource {
             TimeSource::Platform => "platform's time",
             TimeSource::List => "list of times",
             TimeSource::Commit => "commit date",
+            TimeSource::Fetch => "last fetch without the commit",
         })
     }
 }

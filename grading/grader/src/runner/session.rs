@@ -8,10 +8,9 @@
 //! A submission can have several versions. Besides the newest, a session grades the earlier
 //! *attempts* that may earn more because they were less late.
 
-use crate::grades::attempts::Attempt;
+use crate::grades::candidates::{Candidates, Source};
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
-use crate::grades::earlier;
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::ledger::Ledger;
 use crate::grades::record::{
@@ -19,7 +18,7 @@ use crate::grades::record::{
 };
 use crate::grades::released::Releases;
 use crate::grades::store::{Store, hash};
-use crate::intake::{Flag, History, Submission, SubmissionTime};
+use crate::intake::Submission;
 use crate::people::Rubric;
 use crate::runner::kit::Kit;
 use crate::runner::original_tests::{OriginalTests, original_scoring};
@@ -511,152 +510,35 @@ impl Session<'_> {
         self.store.save_attempts(&new.id, &attempts)
     }
 
-    /// Returns whether a version matches the released solution of a part. Its files come from the
-    /// attempt `graded` if there is one, and otherwise from its commit in `history`.
-    fn is_copy(
-        &self,
-        part: &str,
-        version: &SubmissionTime,
-        graded: Option<&Attempt>,
-        history: Option<&History>,
-    ) -> bool {
-        let kit = &self.grader.kit;
-        let is_recorded = Releases::load(self.store)
-            .is_ok_and(|releases| releases.parts().any(|lab| lab == part));
-        if !is_recorded && !kit.is_released(part, self.grader.solved.as_deref()) {
-            return false;
-        }
-
-        let files = if let Some(result) = graded.and_then(first_result) {
-            self.store.load_files(&result.files).ok()
-        } else if let Some(history) = history
-            && let Some(commit) = &version.commit
-        {
-            history.lab_files(commit, &kit.student_files).ok()
-        } else {
-            None
-        };
-        files.is_some_and(|files| kit.is_solution(part, &files))
-    }
-
-    /// Grades the [`earlier`] versions that may count, and replaces the attempts at
-    /// the parts of this run.
+    /// Grades the versions that may count instead of the newest.
     fn grade_attempts(
         &self,
         workshop: &Workshop,
         submission: &Submission,
         newest: &Student,
     ) -> Result<(), CliError> {
-        let stored = self.store.attempts(&submission.id)?;
+        let kit = &self.grader.kit;
+        let mut releases = Releases::load(self.store)?;
+        releases.add(&kit.student_files, self.grader.solved.as_deref());
+        let candidates = Candidates {
+            store: self.store,
+            rubric: &self.rubric,
+            members: &self.members,
+            student_files: &kit.student_files,
+            released: &Vec::from_iter(releases.parts().cloned()),
+            is_solution: &|part, files| kit.is_solution(part, files),
+        };
 
-        // Keep the attempts at the parts that this run does not grade.
-        let mut attempts = stored.clone();
-        for attempt in &mut attempts {
-            attempt.results.parts.retain(|part, _| !newest.parts.contains_key(part));
-        }
-
-        // An earlier version can only count if the newest can be late.
-        let has_deadline = newest.parts.keys().any(|part| self.rubric.deadlines.contains_key(part));
-        if has_deadline && let Some(submitted) = submission.submitted() {
-            let newest = Attempt { submitted, results: newest.clone() };
-            attempts.extend(self.grade_earlier(workshop, submission, &newest, stored)?);
-
-            // Store the newest version too. A later download may no longer contain it.
-            attempts.push(newest);
-        }
-
-        attempts.retain(|attempt| !attempt.results.parts.is_empty());
-        attempts.sort_by_key(|attempt| attempt.submitted.time);
-        self.store.save_attempts(&submission.id, &attempts)
-    }
-
-    /// Grades the versions before `newest` that may count. They are chosen from the submission's
-    /// commits and from the attempts that earlier runs have `stored`.
-    fn grade_earlier(
-        &self,
-        workshop: &Workshop,
-        submission: &Submission,
-        newest: &Attempt,
-        mut stored: Vec<Attempt>,
-    ) -> Result<Vec<Attempt>, CliError> {
-        let id = &submission.id;
-
-        // Drop the stored attempts that the newest version supersedes.
-        let newest_files = first_result(newest).map(|result| &result.files);
-        stored.retain(|attempt| {
-            let has_same_files =
-                attempt.results.parts.values().any(|result| Some(&result.files) == newest_files);
-            earlier::still_applies(attempt, &newest.submitted, has_same_files)
-        });
-
-        // List the versions in each line of development: the branch's own commits, and those with
-        // merged branches. The stored attempts belong to both.
-        let (history, mut lines) =
-            match History::for_grading(submission, &self.grader.kit.student_files) {
-                Ok(Some((history, lines))) => (Some(history), lines),
-                Ok(None) => (None, Default::default()),
-                // A lasting failure has been flagged for staff, and must not stop the whole class.
-                Err(_) if submission.flags.iter().any(Flag::is_about_missing_history) => {
-                    (None, Default::default())
-                }
-                Err(error) => {
-                    return Err(CliError::failed(format!(
-                        "cannot read the commits of {id}: {error}. Fix this, and grade again"
-                    )));
-                }
-            };
-        for line in &mut lines {
-            line.extend(stored.iter().map(|attempt| attempt.submitted.clone()));
-        }
-
-        // Let `earlier` select the versions. Each can reuse the results of those before it.
-        let mut cached: Vec<Student> =
-            stored.iter().chain([newest]).map(|attempt| attempt.results.clone()).collect();
-        let grade = |version: &SubmissionTime, parts: &[String]| -> Result<_, CliError> {
-            let Some(files) = self.load_version(id, version, &stored, history.as_ref())? else {
-                return Ok(None);
+        candidates.update_attempts(submission, newest, &|source, parts, cached| {
+            let id = &submission.id;
+            let files = match source {
+                Source::Stored(result) => SubmittedFiles::from_stored(self.store, id, result)?,
+                Source::Commit(files) => SubmittedFiles::new(id, *files, kit),
             };
             self.bar.inc_length(self.tests.len() as u64);
-            let results = self.grade_parts(workshop, files, parts, &cached)?;
-            cached.push(results.clone());
-            Ok(Some(results))
-        };
-        let is_copy = |part: &str, version: &SubmissionTime| {
-            let graded = stored.iter().chain([newest]).find(|known| known.submitted == *version);
-            self.is_copy(part, version, graded, history.as_ref())
-        };
-        let Session { rubric, members, .. } = self;
-        earlier::grade_versions_and_own_work(rubric, members, newest, &lines, is_copy, grade)
+            self.grade_parts(workshop, files, parts, cached)
+        })
     }
-
-    /// Returns the files of an earlier version, from a stored attempt or else from its commit.
-    fn load_version(
-        &self,
-        id: &str,
-        version: &SubmissionTime,
-        stored: &[Attempt],
-        history: Option<&History>,
-    ) -> Result<Option<SubmittedFiles>, CliError> {
-        let attempt = stored.iter().find(|attempt| attempt.submitted == *version);
-        if let Some(result) = attempt.and_then(first_result) {
-            // If tests were not graded, read the commit again. Git may succeed this time.
-            let has_commit = history.is_some() && version.commit.is_some();
-            let should_reread = has_commit && result.has_ungraded_tests();
-            if !should_reread {
-                return SubmittedFiles::from_stored(self.store, id, result).map(Some);
-            }
-        }
-
-        let (Some(history), Some(commit)) = (history, &version.commit) else { return Ok(None) };
-        let kit = &self.grader.kit;
-        let files = history.graded_files(commit, &kit.student_files);
-        Ok(files.map(|files| SubmittedFiles::new(id, files, kit)))
-    }
-}
-
-/// Returns the results of an attempt's first part, which identify the attempt's files.
-fn first_result(attempt: &Attempt) -> Option<&PartResult> {
-    attempt.results.parts.values().next()
 }
 
 /// Hides the secret tests that were added after the last run. A regrade runs them under that run's

@@ -109,10 +109,7 @@ fn grade(rubric: &Rubric, class_csv: &str, commits: &[Commit]) -> GradedRun {
     let last = commits.last().expect("there is a commit");
     let mut submission = Submission::from_path("ana".as_ref());
     submission.set_time(last.time, TimeSource::Commit);
-    let newest = Attempt {
-        submitted: submission.submitted().expect("it has a time"),
-        results: last.results(&parts),
-    };
+    let newest = Attempt::new(submission.submitted().expect("it has a time"), last.results(&parts));
     let (folder, store) = store(std::slice::from_ref(&newest.results));
     let submissions = [submission];
     let matches = people::link(

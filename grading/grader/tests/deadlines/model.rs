@@ -252,7 +252,7 @@ fn grade(case: &Case) -> Vec<Row> {
     }
 
     let newest = results(case, line.len() - 1, &PARTS.map(str::to_owned));
-    let newest = Attempt { submitted: line[0].clone(), results: newest };
+    let newest = Attempt::new(line[0].clone(), newest);
     let run_tests = |version: &SubmissionTime, parts: &[String]| {
         let commit = version.commit.as_ref().and_then(|id| id.parse().ok()).expect("an index");
         Ok::<_, Infallible>(Some(results(case, commit, parts)))

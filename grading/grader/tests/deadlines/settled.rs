@@ -114,7 +114,7 @@ impl Term {
         attempts.drain(..attempts.len().saturating_sub(1));
         let files = results.parts.values().next().map(|result| &result.files);
         attempts.retain(|old| old.results.parts.values().all(|old| Some(&old.files) != files));
-        attempts.push(Attempt { submitted: submission.submitted().expect("a time"), results });
+        attempts.push(Attempt::new(submission.submitted().expect("a time"), results));
         self.store.save_attempts(&student.id, &attempts).expect("the folder is writable");
     }
 

@@ -107,6 +107,7 @@ fn decisions_from_every_machine_are_merged() {
     let folder = temp_dir();
     let arguments = graded_shards(folder.path(), 2);
     let make_decision = |id: &str, verdict| Decision {
+        tests: None,
         submission: id.to_owned(),
         part: None,
         files: String::new(),

@@ -72,9 +72,8 @@ fn term(folder: &Path) -> Store {
     hand_in(&store, "cem", "lab2a", "kept", Passed);
 
     // Dua has an extension, so a later attempt of the team counts for her.
-    let attempts = [(1, "attempt"), (3, "extension")].map(|(day, code)| Attempt {
-        submitted: on_day(day),
-        results: version(&store, "ben", "lab2a", code, Passed),
+    let attempts = [(1, "attempt"), (3, "extension")].map(|(day, code)| {
+        Attempt::new(on_day(day), version(&store, "ben", "lab2a", code, Passed))
     });
     store.save_attempts("ben", &attempts).expect("the folder is writable");
     members[1].set_timing("lab2a", timing(9));

@@ -4,7 +4,9 @@
 //! staff's in it, and no commit that was ever fetched becomes unreachable.
 
 use super::git::Git;
+use crate::intake::Fetches;
 use anyhow::{Context, bail, ensure};
+use jiff::Timestamp;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -48,13 +50,14 @@ impl Repository {
         let git = Git::new(&self.folder, self.timeout)?;
         self.check_folder()?;
         check_unedited(&git)?;
-        update(&git)
+        self.update(&git)
     }
 
     fn create(&self) -> anyhow::Result<()> {
         // The grader ignores hidden folders, so it never grades half a clone.
         let class = self.folder.parent().context("the folder has no parent")?;
         let scratch = tempfile::Builder::new().prefix(".clone-").tempdir_in(class)?;
+        let started = Timestamp::now();
         let options = ["clone", "--quiet", "--no-checkout", "--no-local", "--origin=origin"];
         Git::new(scratch.path(), self.timeout)?
             .run(&[&options[..], &["--template=", "--", &self.url, "clone"]].concat())?;
@@ -67,9 +70,46 @@ impl Repository {
             "* -text -ident !working-tree-encoding\n",
         )?;
 
-        check_out_default_branch(&Git::new(&clone, self.timeout)?)?;
+        let git = Git::new(&clone, self.timeout)?;
+        self.record_fetch(&git, started)?;
+        check_out_default_branch(&git)?;
         std::fs::rename(&clone, &self.folder)
             .with_context(|| format!("cannot create {}", self.folder.display()))
+    }
+
+    fn update(&self, git: &Git) -> anyhow::Result<&'static str> {
+        let before = git.run(&["rev-parse", "--revs-only", "HEAD"])?;
+
+        // Back up the tip of every remote branch before the fetch, so that an interrupted update loses
+        // nothing. Prune the unneeded backups afterwards, even if the fetch fails.
+        for commit in git.run(&["for-each-ref", "--format=%(objectname)", ORIGIN])?.lines() {
+            git.run(&["update-ref", &format!("{REPLACED}{commit:.8}"), commit])?;
+        }
+        let refspec = format!("+refs/heads/*:{ORIGIN}*");
+        let started = Timestamp::now();
+        let fetched = git.run(&["fetch", "--quiet", "--prune", "origin", &refspec]);
+        prune_replaced_branches(git)?;
+        fetched?;
+        self.record_fetch(git, started)?;
+
+        check_out_default_branch(git)?;
+        if git.run(&["rev-parse", "HEAD"])? == before {
+            return Ok("unchanged");
+        }
+        if !before.is_empty() && !git.run(&["rev-list", "-1", &before, "^HEAD", "--"])?.is_empty() {
+            return Ok("updated; its history was rewritten, and the earlier commits are kept");
+        }
+        Ok("updated")
+    }
+
+    /// Records which commits the server had, even if it had none.
+    fn record_fetch(&self, git: &Git, started: Timestamp) -> anyhow::Result<()> {
+        // A shallow clone lacks commits that the server has.
+        if git.run(&["rev-parse", "--is-shallow-repository"])? == "true" {
+            return Ok(());
+        }
+        let commits = git.run(&["rev-list", "--remotes"])?;
+        Fetches::new(&self.url, started, commits.lines()).record(&self.folder)
     }
 
     /// Fails unless the folder is a plain clone of this repository.
@@ -173,29 +213,6 @@ fn check_unedited(git: &Git) -> anyhow::Result<()> {
     let default = default_branch(git, head.trim_start_matches(ORIGIN))?;
     ensure!(current == default, "the clone is not on the branch {default}. Switch back to it");
     Ok(())
-}
-
-fn update(git: &Git) -> anyhow::Result<&'static str> {
-    let before = git.run(&["rev-parse", "--revs-only", "HEAD"])?;
-
-    // Back up the tip of every remote branch before the fetch, so that an interrupted update loses
-    // nothing. Prune the unneeded backups afterwards, even if the fetch fails.
-    for commit in git.run(&["for-each-ref", "--format=%(objectname)", ORIGIN])?.lines() {
-        git.run(&["update-ref", &format!("{REPLACED}{commit:.8}"), commit])?;
-    }
-    let refspec = format!("+refs/heads/*:{ORIGIN}*");
-    let fetched = git.run(&["fetch", "--quiet", "--prune", "origin", &refspec]);
-    prune_replaced_branches(git)?;
-    fetched?;
-
-    check_out_default_branch(git)?;
-    if git.run(&["rev-parse", "HEAD"])? == before {
-        return Ok("unchanged");
-    }
-    if !before.is_empty() && !git.run(&["rev-list", "-1", &before, "^HEAD", "--"])?.is_empty() {
-        return Ok("updated; its history was rewritten, and the earlier commits are kept");
-    }
-    Ok("updated")
 }
 
 /// Deletes the [`REPLACED`] branches whose commits the server still has.

@@ -1,0 +1,195 @@
+//! Tests of which commits and uploads count, with real repositories and given results.
+
+use crate::intake::{ELECTION, Fixture, student_file_list};
+use crate::repository::try_git;
+use crate::support::{listed_test, run_grade, write_grades};
+use grader::grades::backdated;
+use grader::grades::candidates::{Candidates, Source};
+use grader::grades::gradebook::{Gradebook, Member, Row};
+use grader::grades::record::Student;
+use grader::grades::released::Releases;
+use grader::grades::run_state::RunState;
+use grader::grades::store::Store;
+use grader::intake::{self, Fetches, Submission, TimeSource};
+use grader::people::{self, Rubric};
+use labs::files::Files;
+use serde_json::json;
+
+const RULES: &str = "late = '10% a day'\ndeadline = 2020-10-01T23:59:00";
+
+/// Ana's repository and her grades. Each `+` in her code passes one of ten tests.
+struct Course {
+    folder: Fixture,
+    store: Store,
+    rules: &'static str,
+}
+
+fn is_solution(_: &str, files: &Files) -> bool {
+    files[ELECTION].ends_with(b"copy")
+}
+
+impl Course {
+    fn new(rules: &'static str) -> Course {
+        let folder = Fixture::with_files(&[("class/class.csv", b"id,repository\nana,server\n")]);
+        let store = Store::create(&folder.path().join("grades")).expect("it is writable");
+        try_git("2020-01-01T00:00Z", folder.path(), &["init", "-q", "server"]).expect("git runs");
+        Course { folder, store, rules }
+    }
+
+    fn git(&self, day: &str, command: &str) -> String {
+        let words: Vec<&str> = command.split(' ').collect();
+        let time = format!("2020-{day}T12:00:00Z");
+        try_git(&time, &self.folder.path().join("server"), &words).expect(command)
+    }
+
+    fn commit(&self, day: &str, code: &str) {
+        self.folder.add(&format!("server/{ELECTION}"), format!("// {code}").as_bytes());
+        self.git(day, "add .");
+        self.git(day, "commit -qm work");
+    }
+
+    /// Records a fetch in the past.
+    fn fetch_on(&self, day: &str) {
+        let url = self.folder.path().join("server").display().to_string();
+        let time = format!("2020-{day}T18:00:00Z").parse().expect("a time");
+        let fetch = Fetches::new(&url, time, self.git(day, "rev-list --all").lines());
+        fetch.record(&self.folder.path().join("class/ana")).expect("it is writable");
+    }
+
+    fn results(&self, files: &Files) -> Student {
+        let passed = files[ELECTION].iter().filter(|byte| **byte == b'+').count();
+        let mut results = Vec::new();
+        for number in 0..10 {
+            let status = if number < passed { "passed" } else { "failed" };
+            results
+                .push(json!({ "test": format!("lab2a_{number}x"), "worth": 1, "status": status }));
+        }
+        let terms = json!({ "kit": "", "sandbox": "full", "seeds": { "first": 0, "count": 1 } });
+        let files = self.store.save_files(files).expect("it is writable");
+        let part = json!({ "terms": terms, "files": files, "results": results });
+        serde_json::from_value(json!({ "id": "ana", "parts": { "lab2a": part } })).expect("valid")
+    }
+
+    fn clone_and_run(&self) -> Row {
+        let (code, output) = run_grade(self.folder.path(), &["clone"]);
+        assert_eq!(code, Some(0), "{output}");
+        let mut class = intake::find(&self.folder.path().join("class")).expect("it is readable");
+        assert_eq!(class.submissions.len(), 1);
+        self.run(class.submissions.remove(0)).expect("the run succeeds")
+    }
+
+    fn upload_and_run(&self, day: Option<&str>, code: &str) -> Row {
+        self.folder.add(&format!("ana/{ELECTION}"), format!("// {code}").as_bytes());
+        let mut submission = Submission::from_path(&self.folder.path().join("ana"));
+        if let Some(day) = day {
+            let time = format!("2020-{day}T12:00:00Z").parse().expect("a time");
+            submission.set_time(time, TimeSource::List);
+        }
+        // Without the ledger, only the stored attempts remember earlier uploads.
+        self.folder.add("grades/ledger.json", b"{}");
+        self.run(submission).expect("the run succeeds")
+    }
+
+    /// Does what `cargo grade run` does.
+    fn run(&self, mut submission: Submission) -> anyhow::Result<Row> {
+        let (store, student_files) = (&self.store, &student_file_list());
+        let rules = format!("zone = 'UTC'\n{}", self.rules);
+        let rubric = &Rubric::parse(&rules, &[listed_test("lab2a_0x", 1)])?;
+        let parts = &["lab2a".to_owned()];
+        backdated::correct_time(&mut submission, store, student_files)?;
+        let class = std::slice::from_ref(&submission);
+        Gradebook::save_class(store, rubric, &people::link(None, class), class, parts)?;
+
+        let members: &Vec<Member> = &store.read_json("people.json")?.unwrap_or_default();
+        let newest = self.results(&intake::extract(&submission, student_files).files);
+        let is_solution = &is_solution;
+        Candidates { store, rubric, members, student_files, released: parts, is_solution }
+            .update_attempts(&submission, &newest, &|source, _, _| match source {
+                Source::Stored(result) => Ok(self.results(&store.load_files(&result.files)?)),
+                Source::Commit(extracted) => Ok(self.results(&extracted.files)),
+            })?;
+        store.save(&newest)?;
+        Releases::compare(store, student_files, is_solution)?;
+        Ok(write_grades(store).rows.remove(0))
+    }
+}
+
+#[track_caller]
+fn assert_grade(row: &Row, points: f64, question: &str) {
+    let flags = row.flag_messages().concat();
+    assert_eq!(row.points("").points, points, "{flags}");
+    assert!(flags.ends_with(question) && flags.is_empty() == question.is_empty(), "{flags}");
+}
+
+pub(crate) fn the_points_of_a_backdated_commit_wait_for_a_decision() {
+    let course = Course::new(RULES);
+    course.commit("09-29", "+++");
+    assert_grade(&course.clone_and_run(), 3.0, "");
+    course.commit("09-30", "++++++++");
+    assert_grade(&course.clone_and_run(), 3.0, "would raise the total by 5.");
+
+    // An assistant with a new clone sees the same, also below a later commit.
+    for folder in ["class/ana", "class/.fetches"] {
+        std::fs::remove_dir_all(course.folder.path().join(folder)).expect("it exists");
+    }
+    course.commit("12-01", "++++++++ Lab 3");
+    assert_grade(&course.clone_and_run(), 3.0, "would raise the total by 5.");
+
+    for _ in 0..2 {
+        assert_eq!(run_grade(course.folder.path(), &["choose", "ana", "lab2a"]).0, Some(0));
+        assert_grade(&course.clone_and_run(), 3.0, "");
+    }
+}
+
+pub(crate) fn only_the_points_that_depend_on_a_date_wait() {
+    let with_late_days = "late-days = 3\nlate = 'not accepted'\ndeadline = 2020-10-01T23:59:00";
+    for (rules, fetch, dated, points, question) in [
+        (RULES, "10-03", "09-30", 6.0, "would raise the total by 2."),
+        (RULES, "10-03", "10-02", 6.0, "would raise the total by 1."),
+        (RULES, "10-03", "10-03", 6.0, ""),
+        (RULES, "10-01", "09-30", 8.0, ""),
+        (with_late_days, "10-03", "09-30", 8.0, "would save late days."),
+    ] {
+        let course = Course::new(rules);
+        course.fetch_on(fetch);
+        course.commit(dated, "++++++++");
+        assert_grade(&course.clone_and_run(), points, question);
+    }
+
+    // A commit that was on another branch has been pushed.
+    let course = Course::new(RULES);
+    course.commit("09-29", "+");
+    course.git("09-30", "checkout -qb fix");
+    course.commit("09-30", "++++++++");
+    course.git("09-30", "checkout -q -");
+    course.clone_and_run();
+    course.git("10-09", "merge -q fix");
+    assert_grade(&course.clone_and_run(), 8.0, "");
+}
+
+pub(crate) fn an_upload_remains_a_candidate() {
+    // The first run has no deadline yet.
+    let mut course = Course::new("");
+    course.upload_and_run(Some("09-30"), "++++++");
+    course.rules = RULES;
+    assert_grade(&course.upload_and_run(Some("10-06"), "++++++++"), 6.0, "");
+
+    // Another lacks the times, and a third has an older download.
+    for (day, code) in [(None, "++++++++"), (Some("09-01"), "+")] {
+        course.upload_and_run(day, code);
+        assert_grade(&course.upload_and_run(Some("10-06"), "++++++++"), 6.0, "");
+    }
+}
+
+pub(crate) fn own_work_replaces_a_copy_of_the_solution() {
+    // A rebase gives commits the same date.
+    for (rules, day) in [("", "09-29"), (RULES, "09-30")] {
+        let course = Course::new(rules);
+        let mut state = RunState::default();
+        state.solved = Some("lab2a".to_owned());
+        state.save(&course.store).expect("it is writable");
+        course.commit(day, "++++");
+        course.commit("09-30", "++++++++++ copy");
+        assert_grade(&course.clone_and_run(), 4.0, "it earns 10 points.");
+    }
+}
