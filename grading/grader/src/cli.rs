@@ -51,7 +51,10 @@ pub enum Command {
     Rerun(RerunArguments),
     /// Add or deduct points, with a reason for the student. Regrading preserves the adjustment.
     #[command(
-        after_help = "Example:\n  cargo grade adjust alice lab2b +5 --why 'found a bug in the test'"
+        override_usage = "cargo grade adjust [OPTIONS] <STUDENT> <PART> <POINTS> --why <REASON>\n       \
+                          cargo grade adjust [OPTIONS] --from <FILE> --part <PART> --why <REASON>",
+        after_help = "Examples:\n  cargo grade adjust alice lab2b +5 --why 'found a bug in the \
+                      test'\n  cargo grade adjust --from marks.csv --part lab2b --why interview"
     )]
     Adjust(AdjustArguments),
     /// Decide on a held submission, a match with a released solution, or a change that would lower
@@ -471,14 +474,21 @@ pub struct RehearseArguments {
 #[derive(Debug, Args)]
 pub struct AdjustArguments {
     /// The student, as named in the grades.
-    #[arg(value_name = "STUDENT")]
-    pub student: String,
+    #[arg(value_name = "STUDENT", required_unless_present = "from")]
+    pub student: Option<String>,
     /// A part, for example lab2b; a lab, for example lab2; or total.
-    #[arg(value_name = "PART")]
-    pub part: String,
+    #[arg(value_name = "PART", required_unless_present = "from")]
+    pub part: Option<String>,
     /// The points to add or deduct, for example +5 or -2.5.
-    #[arg(value_name = "POINTS", allow_hyphen_values = true)]
-    pub points: String,
+    #[arg(value_name = "POINTS", allow_hyphen_values = true, required_unless_present = "from")]
+    pub points: Option<String>,
+    /// Import a CSV file with the columns id and points. Each mark replaces the student's earlier
+    /// adjustment for the same part and reason.
+    #[arg(long, value_name = "FILE", conflicts_with = "student", requires = "marks_part")]
+    pub from: Option<PathBuf>,
+    /// The part, lab or total to which the imported marks are added.
+    #[arg(long = "part", value_name = "PART", conflicts_with = "student")]
+    pub marks_part: Option<String>,
     /// The reason, which is shown to the student.
     #[arg(long = "why", value_name = "REASON")]
     pub reason: String,

@@ -36,20 +36,24 @@ impl Html {
     }
 }
 
-/// Escapes text. Terminal control characters are replaced as well, in case the page's source is
-/// printed to a terminal.
+/// Escapes text. Control characters are replaced as well: they could reverse the text that follows,
+/// or control a terminal to which the page's source is printed.
 impl<T: Display> From<T> for Html {
     fn from(text: T) -> Html {
+        let text = text.to_string();
+        // Most values are numbers and names of tests, and a large class has a million of them.
+        if text.bytes().all(|byte| matches!(byte, b' ' | b'('..=b';' | b'?'..=b'~')) {
+            return Html(text);
+        }
+
         let mut escaped = String::new();
-        for ch in text.to_string().chars() {
+        for ch in crate::text::sanitize(&text).chars() {
             match ch {
                 '&' => escaped.push_str("&amp;"),
                 '<' => escaped.push_str("&lt;"),
                 '>' => escaped.push_str("&gt;"),
                 '"' => escaped.push_str("&quot;"),
                 '\'' => escaped.push_str("&#39;"),
-                '\n' | '\t' => escaped.push(ch),
-                _ if ch.is_control() => escaped.push('\u{fffd}'),
                 _ => escaped.push(ch),
             }
         }

@@ -8,6 +8,11 @@
 use indicatif::ProgressBar;
 use std::time::Duration;
 
+/// Maximum number of students whom one message names.
+pub(crate) const MAX_NAMES: usize = 10;
+/// Separates a note from its complete list of names. Notes are stored with it.
+pub(crate) const FULL_LIST: &str = "\nFull list: ";
+
 /// Like `println!`, but replaces terminal control characters.
 macro_rules! say {
     ($($all:tt)*) => { println!("{}", $crate::text::sanitize(&format!($($all)*))) };
@@ -15,7 +20,7 @@ macro_rules! say {
 
 /// Prints a note for the instructor to standard error.
 macro_rules! note {
-    ($($all:tt)*) => { eprintln!("note: {}", $crate::text::single_line(&format!($($all)*))) };
+    ($($all:tt)*) => { eprintln!("note: {}", $crate::say::brief(&format!($($all)*))) };
 }
 
 /// Prints a line of progress to standard error.
@@ -26,12 +31,26 @@ macro_rules! progress {
 /// Joins names with commas. Of a long list, it gives the number and the first few:
 /// `600 students (ada, bob, …)`. `plural` says what they are.
 pub(crate) fn some_of(names: &[impl AsRef<str>], plural: &str) -> String {
-    const MAX_NAMES: usize = 10;
     let first: Vec<&str> = names.iter().take(MAX_NAMES).map(AsRef::as_ref).collect();
     if names.len() <= MAX_NAMES {
         return first.join(", ");
     }
     format!("{} {plural} ({}, …)", names.len(), first.join(", "))
+}
+
+/// Attaches all names to a note that gives only [`some_of`] them. `staff.html` shows the full list,
+/// and the terminal does not.
+pub(crate) fn with_all(note: String, names: &[impl AsRef<str>]) -> String {
+    if names.len() <= MAX_NAMES {
+        return note;
+    }
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+    format!("{note}{FULL_LIST}{}", names.join(", "))
+}
+
+/// Returns a note as the terminal shows it: on one line, and without its full list of names.
+pub(crate) fn brief(note: &str) -> String {
+    crate::text::single_line(note.split_once(FULL_LIST).map_or(note, |(summary, _)| summary))
 }
 
 /// Without a terminal, a progress bar is invisible. This prints its state as lines instead, for as

@@ -10,6 +10,8 @@ mod delivery;
 mod grades;
 mod imports;
 mod intake;
+mod marks;
+mod overview;
 mod people;
 mod printing;
 mod publish;

@@ -40,9 +40,12 @@ pub(crate) fn the_staff_page_sorts_and_reports_fit_a_narrow_window() {
         browser.eval("[...document.querySelector('tbody tr').cells].map(cell => cell.textContent)"),
         json!(["<b>A</b> a", "S1", "?", "?", "0", format!("Why.{grade}{zero}")])
     );
+    // A word in a column of numbers sorts like an empty cell.
+    browser.eval("document.querySelector('td.number').textContent = 'excused'");
     for order in ["edbca", "cbdea"] {
         browser.click_element("th.number button");
-        let links: Vec<String> = order.chars().map(|id| format!("reports/{id}.html")).collect();
+        let links: Vec<String> =
+            order.chars().map(|id| format!("staff-reports/{id}.html")).collect();
         assert_eq!(
             browser.eval("[...document.links].map(link => link.getAttribute('href'))"),
             json!(links)

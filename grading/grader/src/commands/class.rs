@@ -17,6 +17,7 @@ use crate::grades::lock::Lock;
 use crate::grades::lookup;
 use crate::grades::record::Student;
 use crate::grades::released::Releases;
+use crate::grades::run_notes::RunNotes;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
 use crate::intake::{self, ClassContents, Concern, Flag, Submission};
@@ -30,6 +31,7 @@ use crate::runner::prepared::KitArtifacts;
 use crate::runner::seeds::{self, SeedsByPart};
 use crate::runner::session::{Options, PreparedKit, Work};
 use crate::runner::workshop::CourseLimits;
+use crate::say::FULL_LIST;
 use labs::error::CliError;
 use scenario::last_result::SEEDS;
 use std::collections::BTreeMap;
@@ -80,6 +82,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 /// Grades a class with this kit.
 pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let run = Run::plan(kit, arguments)?;
+    run.print_notes();
     run.note_missing_inputs();
     if arguments.dry_run {
         // By this point, every check that could abort a real run has passed.
@@ -196,6 +199,40 @@ impl Run<'_> {
         })
     }
 
+    /// Returns the notes on how the inputs were interpreted, those about the whole class first.
+    fn notes(&self) -> Vec<String> {
+        let mut notes = self.rubric.notes.clone();
+        if let Some(roster) = &self.roster {
+            notes.extend(roster.deadline_notes.iter().chain(&roster.notes).cloned());
+        }
+        notes.extend(self.matches.notes.iter().chain(&self.contents.notes).cloned());
+        notes
+    }
+
+    /// Prints the first notes. A dry run writes no page for the others, so it prints all.
+    fn print_notes(&self) {
+        const MAX_NOTES: usize = 20;
+        let notes = self.notes();
+        let count = if self.arguments.dry_run { notes.len() } else { MAX_NOTES };
+        for note in notes.iter().take(count) {
+            note!("{note}");
+        }
+        if notes.len() > count {
+            note!("and {} more; staff.html will show all notes", notes.len() - count);
+        }
+    }
+
+    /// Stores the notes for `staff.html`, with the details that only a dry run prints.
+    fn save_notes(&self) -> Result<(), CliError> {
+        let mut notes = self.notes();
+        if !self.matches.details.is_empty() {
+            let details = self.matches.details.join("\n");
+            notes.push(format!("The details that --dry-run lists:{FULL_LIST}{details}"));
+        }
+        let ids = self.contents.submissions.iter().map(|submission| submission.id.clone());
+        RunNotes::new(notes, &self.parts, &ids.collect()).save(&self.store)
+    }
+
     /// Grades the submissions, and writes and prints the grades.
     fn execute(mut self) -> Result<(), CliError> {
         self.mark_unfinished()?;
@@ -219,6 +256,7 @@ impl Run<'_> {
         let submissions =
             machines::select_submissions(&self.arguments.machines, &self.store, class)?;
         self.save_plan(&prepared_kit, &seeds, &submissions)?;
+        self.save_notes()?;
         let Run { store, kit, options, parts, contents, matches, .. } = self;
         Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &parts)?;
         summary::write(&store)?;
@@ -347,7 +385,7 @@ fn inspect(
     for submission in &mut contents.submissions {
         let extracted = submission.inspect(&kit.student_files);
         for note in extracted.staff_notes() {
-            note!("{}: {note}", submission.id);
+            contents.notes.push(format!("{}: {note}", submission.id));
         }
         for part in released.iter().filter(|part| kit.is_solution(part, &extracted.files)) {
             let message = "The newest code is the released solution.".to_owned();
@@ -358,7 +396,7 @@ fn inspect(
     hashes
 }
 
-/// Matches submissions to students, and prints notes about anything unusual in the class.
+/// Matches submissions to students, and notes anything unusual in the class.
 fn match_submissions(
     contents: &mut ClassContents,
     list_paths: &ListPaths,
@@ -366,10 +404,6 @@ fn match_submissions(
     kit: &Kit,
     parts: &[String],
 ) -> Result<(Option<ClassList>, MatchedClass), CliError> {
-    for note in &rubric.notes {
-        note!("{note}");
-    }
-
     // Interpret the platform's local times in the course's time zone.
     let zone = rubric.time_zone();
     let mut has_local_times = false;
@@ -381,11 +415,11 @@ fn match_submissions(
         && !rubric.deadlines.is_empty()
         && !rubric.notes.iter().any(|note| note.contains("time zone"))
     {
-        note!(
+        contents.notes.push(format!(
             "the platform's timestamps have no time zone, so they are interpreted in this \
              machine's local time. To set the course's time zone, add a line such as `zone = \
              \"Europe/Berlin\"` to {RUBRIC}"
-        );
+        ));
     }
 
     let (mut roster, times) = list_paths.load(rubric)?;
@@ -410,11 +444,6 @@ fn match_submissions(
     // Match last, because the times decide which of a team's submissions counts.
     let mut matches = people::link(roster.as_ref(), &contents.submissions);
     matches.details.extend(time_details);
-    let list_notes =
-        roster.iter().flat_map(|roster| roster.notes.iter().chain(&roster.deadline_notes));
-    for note in contents.notes.iter().chain(list_notes).chain(&matches.notes) {
-        note!("{note}");
-    }
     Ok((roster, matches))
 }
 

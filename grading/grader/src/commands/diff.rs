@@ -5,8 +5,9 @@
 
 use crate::cli::DiffArguments;
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::record::{PartResult, Points, Status, TestResult, format_points};
+use crate::grades::record::{PartResult, Points, Status, TestResult, format_points, lab};
 use crate::grades::store::Store;
+use crate::people::{Adjustment, TOTAL};
 use crate::report::summary;
 use crate::text;
 use labs::error::CliError;
@@ -45,9 +46,9 @@ pub fn changes(old: &[Row], new: &[Row]) -> Comparison {
     let mut out = String::new();
     let mut lower_count = 0;
     let mut unchanged_count = 0;
-    let ids: BTreeSet<&&String> = old.keys().chain(new.keys()).collect();
-    for id in ids {
-        match (old.get(id), new.get(id)) {
+    for key in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
+        let id = text::single_line(key.id);
+        match (old.get(key), new.get(key)) {
             (Some(before), Some(after)) => match student_changes(before, after) {
                 None => unchanged_count += 1,
                 Some(change) => {
@@ -77,8 +78,25 @@ pub fn changes(old: &[Row], new: &[Row]) -> Comparison {
     Comparison { text: out, has_dropped: lower_count > 0 }
 }
 
-fn rows_by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
-    rows.iter().map(|row| (&row.member.id, row)).collect()
+/// Identifies a row in two runs. A submission that is credited to nobody has its own row, whose ID
+/// can be that of a student.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RowKey<'a> {
+    id: &'a str,
+    /// The number of earlier rows with this ID.
+    occurrence: usize,
+}
+
+fn rows_by_id(rows: &[Row]) -> BTreeMap<RowKey<'_>, &Row> {
+    let mut by_id = BTreeMap::new();
+    for row in rows {
+        let mut key = RowKey { id: &row.member.id, occurrence: 0 };
+        while by_id.contains_key(&key) {
+            key.occurrence += 1;
+        }
+        by_id.insert(key, row);
+    }
+    by_id
 }
 
 /// Prints the grades, and the changes since `before`.
@@ -93,12 +111,12 @@ pub fn report(store: &Store, gradebook: &Gradebook, before: &[Row]) {
 /// reasons.
 pub fn changes_since(before: &[Row], after: &[Row]) -> String {
     const MAX_REASONS: usize = 5;
+    let mut after = rows_by_id(after);
     let mut out = String::new();
-    for old in before {
-        let Some(new) = after.iter().find(|new| new.member.id == old.member.id) else {
+    for (key, old) in rows_by_id(before) {
+        let Some(new) = after.remove(&key) else {
             let points = format_points(old.total().points);
-            let _ =
-                writeln!(out, "! {}: {points} → no longer in the class", old.member.display_name());
+            let _ = writeln!(out, "! {}: {points} → no longer in the class", display_name(old));
             continue;
         };
         if !has_different_points(old, new) {
@@ -113,12 +131,12 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
         }
         let omitted_count = lines.len().saturating_sub(1 + MAX_REASONS);
         if omitted_count > 0 {
-            let _ = writeln!(
-                out,
-                "      and {omitted_count} more reasons; see `cargo grade show {}`",
-                new.member.id
-            );
+            let _ = writeln!(out, "      and {omitted_count} more reasons");
         }
+    }
+    for new in after.values().filter(|new| !new.student.parts.is_empty()) {
+        let points = new.total().format_short();
+        let _ = writeln!(out, "  {}: not in the class → {points}", display_name(new));
     }
 
     if out.is_empty() {
@@ -128,13 +146,44 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
     }
 }
 
-/// Returns whether the total or the points of any part differ. A part also counts as changed if it
-/// was ungraded and now scores zero.
+fn display_name(row: &Row) -> String {
+    text::single_line(&row.member.display_name())
+}
+
+/// Returns the old and new points of every part, every lab and the total.
+fn score_pairs(old: &Row, new: &Row) -> Vec<(Points, Points)> {
+    let [old, new] = [old, new].map(scores);
+    let names: BTreeSet<&str> = old.keys().chain(new.keys()).copied().collect();
+    let get =
+        |scores: &BTreeMap<&str, Points>, name: &str| scores.get(name).copied().unwrap_or_default();
+    names.into_iter().map(|name| (get(&old, name), get(&new, name))).collect()
+}
+
+/// Returns the points of every part, every lab and the total. Written grades have only the rounded
+/// points of each part, so the sums are calculated from those. Otherwise they could differ by 0.01.
+fn scores(row: &Row) -> BTreeMap<&str, Points> {
+    let parts = &row.student.parts;
+    let mut summands = Vec::from_iter(parts.keys().map(|part| (part, row.points(part))));
+    for adjustment in row.adjustments.iter().filter(|other| !parts.contains_key(&other.part)) {
+        summands
+            .push((&adjustment.part, Points { points: adjustment.points, ..Points::default() }));
+    }
+
+    let mut scores: BTreeMap<&str, Points> = BTreeMap::new();
+    for (part, points) in summands {
+        let lab = if part == TOTAL { TOTAL } else { lab(part) };
+        for name in BTreeSet::from([part.as_str(), lab, TOTAL]) {
+            let sum = scores.entry(name).or_default();
+            *sum = [*sum, points].into_iter().sum();
+        }
+    }
+    scores
+}
+
+/// Returns whether any points differ. A part also counts as changed if it was ungraded and now
+/// scores zero.
 fn has_different_points(old: &Row, new: &Row) -> bool {
-    let parts = old.student.parts.keys().chain(new.student.parts.keys());
-    let mut pairs = vec![(old.total(), new.total())];
-    pairs.extend(parts.map(|part| (old.points(part), new.points(part))));
-    pairs
+    score_pairs(old, new)
         .iter()
         .any(|(old, new)| differs(old.points, new.points) || differs(old.ungraded, new.ungraded))
 }
@@ -143,7 +192,7 @@ fn has_different_points(old: &Row, new: &Row) -> bool {
 struct GradeChange {
     /// A line with the old and new totals, followed by one line per reason.
     text: String,
-    /// Whether the total or any part has fewer points.
+    /// Whether the total, a lab or a part has fewer points.
     is_lower: bool,
 }
 
@@ -168,27 +217,27 @@ fn student_changes(before: &Row, after: &Row) -> Option<GradeChange> {
         }
         reasons.extend(penalty_change(name, before, after));
     }
-    reasons.extend(adjustments_only_in(before, after).map(|text| format!("no longer {text}")));
+    reasons
+        .extend(adjustments_only_in(before, after).iter().map(|text| format!("no longer {text}")));
     reasons.extend(adjustments_only_in(after, before));
     if reasons.is_empty() {
-        if !differs(before.total().points, after.total().points) {
+        if !has_different_points(before, after) {
             return None;
         }
-        reasons.push("The course's grading rules have changed.".to_owned());
+        reasons.push("The results are the same, but they are scored differently.".to_owned());
     }
 
     // Flags a part whose points dropped even if newly graded parts raise the total. Points that are
     // now ungraded are not lost yet, but need attention.
-    let is_lower = has_dropped(before.total(), after.total())
-        || parts.iter().any(|name| has_dropped(before.points(name), after.points(name)));
+    let is_lower = score_pairs(before, after).into_iter().any(|(old, new)| has_dropped(old, new));
 
     let mark = if is_lower { "!" } else { " " };
-    let name = text::single_line(&after.member.display_name());
+    let name = display_name(after);
     let old = before.total().format_short();
     let new = after.total().format_short();
     let mut out = format!("{mark} {name}: {old} → {new}\n");
     for reason in reasons {
-        let _ = writeln!(out, "      {reason}");
+        let _ = writeln!(out, "      {}", text::single_line(&reason));
     }
     Some(GradeChange { text: out, is_lower })
 }
@@ -228,7 +277,8 @@ fn result_changes(name: &str, before: &Row, after: &Row) -> Vec<String> {
 fn penalty_change(name: &str, before: &Row, after: &Row) -> Option<String> {
     let old = before.late.get(name).copied().unwrap_or(0.0);
     let new = after.late.get(name).copied().unwrap_or(0.0);
-    if !differs(old, new) {
+    // A penalty from written grades includes the rounding error of the part's points.
+    if (old - new).abs() < 1.5 * MIN_DIFFERENCE {
         return None;
     }
     Some(format!(
@@ -239,12 +289,18 @@ fn penalty_change(name: &str, before: &Row, after: &Row) -> Option<String> {
 }
 
 /// Describes each adjustment that `row` has and `other` does not.
-fn adjustments_only_in(row: &Row, other: &Row) -> impl Iterator<Item = String> {
-    row.adjustments.iter().filter(|adjustment| !other.adjustments.contains(adjustment)).map(
-        |adjustment| {
-            format!("{} for {}: {}", adjustment.signed_points(), adjustment.part, adjustment.reason)
-        },
-    )
+fn adjustments_only_in(row: &Row, other: &Row) -> Vec<String> {
+    let describe = |adjustment: &Adjustment| {
+        format!("{} for {}: {}", adjustment.signed_points(), adjustment.part, adjustment.reason)
+    };
+    // The file may contain the same entry twice, so each entry cancels only one.
+    let mut descriptions: Vec<String> = row.adjustments.iter().map(describe).collect();
+    for theirs in other.adjustments.iter().map(describe) {
+        if let Some(position) = descriptions.iter().position(|ours| *ours == theirs) {
+            descriptions.remove(position);
+        }
+    }
+    descriptions
 }
 
 fn has_dropped(before: Points, after: Points) -> bool {

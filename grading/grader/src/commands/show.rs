@@ -2,7 +2,8 @@
 
 use crate::cli::ShowArguments;
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::lookup;
+use crate::grades::lookup::Lookup;
+use crate::grades::questions::{command, quote};
 use crate::grades::record::{Status, Student, TestResult, format_points, lab_title, labs};
 use crate::grades::store::Store;
 use crate::report::summary;
@@ -10,7 +11,7 @@ use crate::text::single_line;
 use labs::error::CliError;
 use labs::run::wrap_report;
 use labs::suggest;
-use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::ExitCode;
 
 /// Runs the command.
@@ -19,10 +20,13 @@ use std::process::ExitCode;
 /// Returns an error if the student or test is unknown.
 pub fn main(arguments: &ShowArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let row = lookup::row(&store, &arguments.student)?;
-    summary::warn(&Gradebook::load(&store)?);
+    let gradebook = Gradebook::load(&store)?;
+    // For a team, the first member stands for all.
+    let positions = Lookup::new(&store, &gradebook)?.find(&arguments.student, None)?;
+    let row = &gradebook.rows[positions[0]];
+    summary::warn(&gradebook);
     let text = match &arguments.test {
-        None => overview(&row),
+        None => overview(row, &store.path),
         Some(test) => describe_failure(find(&row.student, test)?),
     };
     say!("{}", text.trim_end_matches('\n'));
@@ -45,17 +49,17 @@ fn find<'a>(student: &'a Student, prefix: &str) -> Result<&'a TestResult, CliErr
 }
 
 /// Returns the points, the first failure in full, and the number of other tests that did not pass.
-fn overview(row: &Row) -> String {
+fn overview(row: &Row, folder: &Path) -> String {
     let student = &row.student;
-    let name = row.member.display_name();
-    if student.parts.is_empty() {
-        return format!("{name}: nothing was submitted.\n");
-    }
-
     let points: Vec<String> = labs([student]).into_iter().map(|lab| lab_points(row, lab)).collect();
-    let mut out = format!("{name}: {}\n", points.join(", "));
-    for note in row.remarks() {
+    let points = if points.is_empty() { "no results".to_owned() } else { points.join(", ") };
+    let mut out = format!("{}: {points}\n", single_line(&row.member.display_name()));
+    let flags = row.flag_messages().into_iter().map(|flag| format!("Needs a decision on {flag}"));
+    for note in row.remarks().into_iter().chain(flags) {
         out.push_str(&format!("note: {}\n", single_line(&note)));
+    }
+    if student.parts.is_empty() {
+        return out;
     }
 
     let problems: Vec<&TestResult> =
@@ -66,19 +70,21 @@ fn overview(row: &Row) -> String {
     };
     out.push_str(&format!("\n{}", describe_failure(first)));
 
-    // Count the other problems by part, which is the first word of a test's name.
-    let mut parts: BTreeMap<&str, usize> = BTreeMap::new();
-    for other in problems.iter().filter(|other| other.test != first.test) {
-        *parts.entry(other.test.split('_').next().unwrap_or_default()).or_default() += 1;
+    // Count the other problems by part.
+    let is_other = |other: &&TestResult| other.status != Status::Passed && other.test != first.test;
+    let mut counts = Vec::new();
+    for (name, part) in &student.parts {
+        let count = part.results.iter().filter(is_other).count();
+        if count > 0 {
+            counts.push(format!("{count} in {name}"));
+        }
     }
-    if let Some((part, _)) = parts.first_key_value() {
-        let counts: Vec<String> =
-            parts.iter().map(|(part, count)| format!("{count} in {part}")).collect();
+    if let Some(next) = student.results().find(is_other) {
+        let words = format!("show {} {}", quote(&row.member.id), next.test);
         out.push_str(&format!(
-            "\nOther tests that did not pass: {}. To see the first one in a part, run `cargo grade \
-             show {} {part}`\n",
+            "\nOther tests that did not pass: {}. To see one, name it or its part: `{}`\n",
             counts.join(", "),
-            row.member.id
+            single_line(&command(folder, &words))
         ));
     }
     out

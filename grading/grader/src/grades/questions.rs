@@ -45,19 +45,31 @@ impl Gradebook {
     /// Returns the questions about a student's ungraded tests and flags.
     pub fn questions(&self, row: &Row) -> Vec<Question> {
         let id = quote(&row.member.id);
-        let ungraded = row.student.results().filter(|test| test.status == Status::NotGraded);
-        let reasons: BTreeSet<&str> = ungraded
-            .filter(|test| test.counts())
-            .filter_map(|test| test.reason.as_deref())
-            .collect();
+        let mut reasons: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        let mut ungraded_parts = BTreeSet::new();
+        for (name, part) in &row.student.parts {
+            for test in part.results.iter().filter(|test| test.status == Status::NotGraded) {
+                ungraded_parts.insert(name.as_str());
+                if test.counts()
+                    && let Some(reason) = &test.reason
+                {
+                    reasons.entry(reason).or_default().insert(name);
+                }
+            }
+        }
 
         let mut questions = Vec::new();
-        for reason in reasons {
+        for (reason, parts) in reasons {
+            // Without --part, `settle` would also decide the parts that have another reason.
+            let options = if parts == ungraded_parts { String::new() } else { part_options(parts) };
             let commands = match reason {
                 // This needs another run, as the row's caveat says.
                 PENDING_REASON => continue,
                 NEW_SEEDS_REASON => vec![format!("rerun {id}")],
-                _ => vec![format!("settle {id} grade"), format!("settle {id} zero --why REASON")],
+                _ => vec![
+                    format!("settle {id} grade{options}"),
+                    format!("settle {id} zero{options} --why REASON"),
+                ],
             };
             questions.push(self.question(reason.to_owned(), &commands));
         }
@@ -70,7 +82,7 @@ impl Gradebook {
         let id = quote(&row.member.id);
         let mut questions = Vec::new();
         for FlagGroup { flag, parts } in row.grouped_flags() {
-            let options: String = parts.iter().map(|part| format!(" --part {part}")).collect();
+            let options = part_options(parts.iter().copied());
             let choose = format!("choose {id} {}", parts[0]);
             let commands = match &flag.concern {
                 Concern::Backdated(commit) => [format!("{choose} {commit:.12}"), choose],
@@ -83,25 +95,37 @@ impl Gradebook {
                 Concern::Time { .. } => [format!("{choose} COMMIT --time TIME"), choose],
                 Concern::Version | Concern::Solution(_) => [format!("{choose} COMMIT"), choose],
             };
-            questions
-                .push(self.question(format!("{}: {}", parts.join(", "), flag.message), &commands));
+            let mut message = format!("{}: {}", parts.join(", "), flag.message);
+            if flag.concern == Concern::Version {
+                message += " If the submission is not a repository, you can correct its files in \
+                            the class folder and repeat the run.";
+            }
+            questions.push(self.question(message, &commands));
         }
         questions
     }
 
-    /// Builds a question from subcommands such as `rerun alice`. Each gets the prefix `cargo grade`
-    /// and, unless the default applies, an option that names the grades folder.
+    /// Builds a question from subcommands such as `rerun alice`.
     fn question(&self, message: String, commands: &[String]) -> Question {
-        let is_default = ["", "grades"].map(Path::new).contains(&self.folder.as_path());
-        let folder = quote(&self.folder.to_string_lossy());
-        let option = if is_default { String::new() } else { format!(" --grades {folder}") };
-        let commands = commands.iter().map(|command| format!("cargo grade {command}{option}"));
+        let commands = commands.iter().map(|words| command(&self.folder, words));
         Question { message, commands: commands.collect() }
     }
 }
 
+/// Completes a subcommand such as `rerun alice`, so that it runs on this grades folder.
+pub(crate) fn command(folder: &Path, words: &str) -> String {
+    if ["", "grades"].map(Path::new).contains(&folder) {
+        return format!("cargo grade {words}");
+    }
+    format!("cargo grade {words} --grades {}", quote(&folder.to_string_lossy()))
+}
+
+fn part_options<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
+    parts.into_iter().map(|part| format!(" --part {part}")).collect()
+}
+
 /// Quotes a word for the shell. An ID can be any text.
-fn quote(word: &str) -> String {
+pub(crate) fn quote(word: &str) -> String {
     if word.chars().all(|ch| ch.is_alphanumeric() || "-_./@+".contains(ch)) {
         return word.to_owned();
     }

@@ -7,7 +7,8 @@
 //! ledger.json            the work that counts for each student and part
 //! released.json          when solutions were released, and which versions match them
 //! run.json               what the runs set out to grade, and which solutions are released
-//! grades.csv, grades.json, staff.html, class.html, reports/alice.html    generated from the students' files
+//! notes.json             how the runs interpreted their inputs
+//! *.csv, grades.json, *.html, reports/, staff-reports/    generated from the students' files
 //! ```
 //!
 //! A student's file is written as soon as the submission is graded, so an interrupted run can

@@ -5,11 +5,16 @@
 //! incomplete or stale.
 
 use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::maxima::Maxima;
 use crate::grades::member::{Member, Timing};
-use crate::grades::questions::Question;
+use crate::grades::questions::{Question, command};
 use crate::grades::record::{Points, format_points, lab};
 use crate::grades::run_state::{PENDING_REASON, RunState};
 use crate::intake::{Concern, TimeSource};
+use crate::people::{ADJUSTMENTS, TOTAL};
+use crate::say::{MAX_NAMES, some_of, with_all};
+use crate::text::single_line;
+use labs::points::count_points;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Points are shown with two decimals, so a smaller excess is a rounding error.
@@ -17,18 +22,23 @@ const MAX_ROUNDING_ERROR: f64 = 0.005;
 /// The advice for a class whose times are missing or can be forged.
 const TIMES_FILE_HINT: &str =
     "Save the platform's list of submission times as times.csv next to the submissions";
-
-/// Replaces control characters, so that a name cannot break a note into several lines.
-fn one_line(text: &str) -> String {
-    text.replace(char::is_control, "\u{fffd}")
-}
+/// The stored cause of a test whose code does not compile.
+const COMPILE_ERROR: &str = "does not compile";
 
 impl Gradebook {
-    /// Lists the names of the selected students; `None` if there are none.
-    fn names(&self, is_selected: impl Fn(&Row) -> bool) -> Option<String> {
+    /// Returns a note about the selected students; `None` if there are none. `sentence` gets their
+    /// names, or their number if there are many.
+    fn note_about(
+        &self,
+        is_selected: impl Fn(&Row) -> bool,
+        sentence: impl Fn(&str) -> String,
+    ) -> Option<String> {
         let rows = self.rows.iter().filter(|row| is_selected(row));
-        let names: Vec<String> = rows.map(|row| one_line(&row.member.display_name())).collect();
-        if names.is_empty() { None } else { Some(crate::say::some_of(&names, "students")) }
+        let names: Vec<String> = rows.map(|row| single_line(&row.member.display_name())).collect();
+        if names.is_empty() {
+            return None;
+        }
+        Some(with_all(sentence(&some_of(&names, "students")), &names))
     }
 
     /// Returns notes about why the grades are incomplete or stale, and for whom.
@@ -38,11 +48,10 @@ impl Gradebook {
         }
 
         let mut notes = self.caveats.clone();
-        if let Some(names) =
-            self.names(|row| row.caveats.iter().any(|caveat| !self.caveats.contains(caveat)))
-        {
-            notes.push(format!("This affects {names}."));
-        }
+        notes.extend(self.note_about(
+            |row| row.caveats.iter().any(|caveat| !self.caveats.contains(caveat)),
+            |names| format!("This affects {names}."),
+        ));
         notes.push("To update the grades, repeat `cargo grade run`.".to_owned());
         notes
     }
@@ -51,20 +60,80 @@ impl Gradebook {
     pub fn flag_notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for row in &self.rows {
-            let name = one_line(&row.member.display_name());
+            let name = single_line(&row.member.display_name());
             for Question { message, commands } in self.flag_questions(row) {
                 let commands = commands.join("` or `");
                 notes.push(format!("{name} needs a decision on {message} Run `{commands}`."));
             }
         }
+        notes.extend(self.settle_all_note());
+        notes
+    }
 
+    /// Returns the [notes about flags](Self::flag_notes), or a summary if many students have one.
+    pub(crate) fn flag_summary(&self) -> Vec<String> {
+        let has_flags = |row: &Row| !row.grouped_flags().is_empty();
+        if self.rows.iter().filter(|row| has_flags(row)).count() <= MAX_NAMES {
+            return self.flag_notes();
+        }
+        let mut notes = Vec::from_iter(self.note_about(has_flags, |names| {
+            format!("{names} need a decision. staff.html has the reasons and the commands.")
+        }));
+        notes.extend(self.settle_all_note());
+        notes
+    }
+
+    /// Says how to decide all at once, if a change would lower several grades.
+    pub(crate) fn settle_all_note(&self) -> Option<String> {
         let flags = self.rows.iter().flat_map(|row| row.member.flags.values().flatten());
-        if flags.filter(|flag| flag.concern == Concern::Lower).count() > 1 {
-            notes.push(
-                "No points are lowered until you decide. To decide for all students, replace the \
-                 student with --all."
-                    .to_owned(),
+        if flags.filter(|flag| flag.concern == Concern::Lower).count() <= 1 {
+            return None;
+        }
+        Some(format!(
+            "No points are lowered until you decide. To decide for all students, run `{}` or `{}`.",
+            command(&self.folder, "settle --all keep"),
+            command(&self.folder, "settle --all lower")
+        ))
+    }
+
+    /// Returns what staff should know about the results, but need not decide.
+    pub fn result_notes(&self) -> Vec<String> {
+        let mut notes = self.time_notes();
+        notes.extend(self.release_note());
+        notes.extend(self.note_about(
+            |row| !row.compile_errors().is_empty(),
+            |names| format!("The code of {names} does not compile in at least one part."),
+        ));
+        notes.extend(self.note_about(
+            |row| row.student.is_limited(),
+            |names| format!("The cap for data loss applies to {names}."),
+        ));
+        notes
+    }
+
+    /// Returns notes about adjustments that have no effect or take a grade out of its range.
+    pub(crate) fn adjustment_notes(&self) -> Vec<String> {
+        let maxima = self.maxima();
+        let mut notes =
+            Vec::from_iter(self.rows.iter().flat_map(|row| row.range_warnings(&maxima)));
+        if notes.len() > MAX_NAMES {
+            notes = Vec::from_iter(self.note_about(
+                |row| !row.range_warnings(&maxima).is_empty(),
+                |names| format!("Adjustments take {names} above a maximum or below zero."),
+            ));
+        }
+
+        let mut unmatched = Vec::new();
+        for adjustment in &self.unmatched_adjustments {
+            let points = count_points(adjustment.points);
+            unmatched.push(format!("{points} for `{}` in `{}`", adjustment.id, adjustment.part));
+        }
+        if !unmatched.is_empty() {
+            let entries = some_of(&unmatched, "adjustments");
+            let note = format!(
+                "{ADJUSTMENTS}: an entry for an unknown student or part has no effect: {entries}"
             );
+            notes.push(with_all(note, &unmatched));
         }
         notes
     }
@@ -73,64 +142,63 @@ impl Gradebook {
     pub fn release_note(&self) -> Option<String> {
         let mut names = Vec::new();
         for row in self.rows.iter().filter(|row| !row.after_release.is_empty()) {
-            names.push(format!(
-                "{} of {}",
-                row.after_release.join(", "),
-                row.member.display_name()
-            ));
+            let name = single_line(&row.member.display_name());
+            names.push(format!("{} of {name}", row.after_release.join(", ")));
         }
         if names.is_empty() {
             return None;
         }
-        Some(format!(
+        let note = format!(
             "This work was first seen after its solution was released, and keeps its points: {}.",
-            one_line(&names.join("; "))
-        ))
+            some_of(&names, "students")
+        );
+        Some(with_all(note, &names))
     }
 
     /// Returns a note about late submissions for which no penalty was applied, because the platform
     /// does not report how late they were.
     pub fn unpenalized_note(&self) -> Option<String> {
         let rule = String::from(self.rubric.late?);
-        let names = self.names(|row| row.member.late.values().any(Option::is_none))?;
-        Some(format!(
-            "The platform marks submissions as late but does not say by how much, so `late = \
-             \"{rule}\"` has no effect for {names}. {TIMES_FILE_HINT}, or deduct points with \
-             `cargo grade adjust`."
-        ))
+        let has_unknown_delay = |row: &Row| row.member.late.values().any(Option::is_none);
+        self.note_about(has_unknown_delay, |names| {
+            format!(
+                "The platform marks submissions as late but does not say by how much, so `late = \
+                 \"{rule}\"` has no effect for {names}. {TIMES_FILE_HINT}, or deduct points with \
+                 `cargo grade adjust`."
+            )
+        })
     }
 
     /// Returns notes about times that are unknown or that students can set.
     pub fn time_notes(&self) -> Vec<String> {
-        let mut notes = Vec::new();
-        if let Some(names) = self.names_with_time_source(None) {
-            notes.push(format!(
+        let mut notes = Vec::from_iter(self.note_about(has_time_source(None), |names| {
+            format!(
                 "No submission time is known for {names}, so they count as on time. \
                  {TIMES_FILE_HINT}."
-            ));
-        }
+            )
+        }));
         notes.extend(self.unpenalized_note());
 
         let has_late_rules = self.rubric.late.is_some()
             || self.rubric.late_days.is_some()
             || self.rubric.last_day.is_some();
-        if has_late_rules && let Some(names) = self.names_with_time_source(Some(TimeSource::Commit))
-        {
-            notes.push(format!(
-                "The grades of {names} depend on commit dates, which students can set. \
-                 {TIMES_FILE_HINT} to use those instead."
-            ));
+        if has_late_rules {
+            notes.extend(self.note_about(has_time_source(Some(TimeSource::Commit)), |names| {
+                format!(
+                    "The grades of {names} depend on commit dates, which students can set. \
+                     {TIMES_FILE_HINT} to use those instead."
+                )
+            }));
         }
         notes
     }
+}
 
-    /// Names the students who have a part whose time comes from this source, or is unknown.
-    fn names_with_time_source(&self, source: Option<TimeSource>) -> Option<String> {
-        self.names(|row| {
-            row.member.timing.values().any(|Timing { submitted, .. }| {
-                submitted.as_ref().map(|time| time.source) == source
-            })
-        })
+/// Selects the students who have a part whose time comes from this source, or is unknown.
+fn has_time_source(source: Option<TimeSource>) -> impl Fn(&Row) -> bool {
+    move |row| {
+        let mut timings = row.member.timing.values();
+        timings.any(|Timing { submitted, .. }| submitted.as_ref().map(|time| time.source) == source)
     }
 }
 
@@ -157,23 +225,50 @@ impl Row {
         flags.map(|group| format!("{}: {}", group.parts.join(", "), group.flag.message)).collect()
     }
 
-    /// Returns a warning for each grade that is negative or above its maximum. Only adjustments can
-    /// cause that.
-    pub fn range_warnings(&self) -> Vec<String> {
-        let mut names = BTreeSet::new();
-        for adjustment in self.adjustments.iter().filter(|adjustment| adjustment.part != "total") {
-            names.insert(adjustment.part.as_str());
-            names.insert(lab(&adjustment.part));
+    /// Describes each compile error, with the parts that it fails.
+    pub(crate) fn compile_errors(&self) -> Vec<String> {
+        let mut errors: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (name, part) in &self.student.parts {
+            let mut results = part.results.iter();
+            if let Some(test) = results.find(|test| test.cause.as_deref() == Some(COMPILE_ERROR)) {
+                errors
+                    .entry(test.reason.as_deref().unwrap_or(COMPILE_ERROR))
+                    .or_default()
+                    .push(name);
+            }
+        }
+        errors.iter().map(|(reason, parts)| format!("{}: {reason}", parts.join(", "))).collect()
+    }
+
+    /// Returns the parts and labs whose points include an adjustment.
+    pub(crate) fn adjusted_names(&self) -> BTreeSet<&str> {
+        let parts = self.adjustments.iter().map(|adjustment| adjustment.part.as_str());
+        let names = parts.flat_map(|part| [part, lab(part)]);
+        names.filter(|name| !name.is_empty() && *name != TOTAL).collect()
+    }
+
+    /// Returns a warning for each grade that is negative or above its maximum, except for the sums
+    /// that contain such a grade. Only adjustments can cause that.
+    pub fn range_warnings(&self, maxima: &Maxima) -> Vec<String> {
+        if self.adjustments.is_empty() {
+            return Vec::new();
         }
 
-        // An empty name would repeat the total.
-        names.remove("");
-
-        let mut warnings = Vec::from_iter(self.range_warning(self.total(), "in total"));
-        for name in names {
-            warnings.extend(self.range_warning(self.points(name), &format!("for {name}")));
+        // In reverse order, parts come before their labs.
+        let mut warnings: BTreeMap<&str, String> = BTreeMap::new();
+        for name in self.adjusted_names().into_iter().rev() {
+            let excused = if self.member.standing.is_excused(name) { "the excused " } else { "" };
+            let scope = format!("for {excused}{name}");
+            if !warnings.keys().any(|part| lab(part) == name)
+                && let Some(warning) = self.range_warning(maxima.points(self, name), &scope)
+            {
+                warnings.insert(name, warning);
+            }
         }
-        warnings
+        if warnings.is_empty() {
+            return Vec::from_iter(self.range_warning(maxima.total(self), "in total"));
+        }
+        warnings.into_values().collect()
     }
 
     /// Returns a warning if a score is out of range. `scope` says which score: `for lab2`.
@@ -187,7 +282,7 @@ impl Row {
             return None;
         };
 
-        let student = one_line(&self.member.display_name());
+        let student = single_line(&self.member.display_name());
         Some(format!(
             "{student} has {} points {scope}, which is {problem}. Check the adjustments",
             format_points(points)

@@ -9,7 +9,7 @@ mod student;
 
 pub use class::class;
 pub use staff::staff;
-pub use student::student;
+pub use student::{student, student_for_staff};
 
 use crate::html::Html;
 use base64::prelude::{BASE64_STANDARD, Engine};

@@ -1,4 +1,4 @@
-// Sorts the table by the column whose title is clicked. Empty cells always come last.
+// Sorts the table by the column whose title is clicked. Cells without a value always come last.
 const titles = [...document.querySelectorAll("thead th")];
 const body = document.querySelector("tbody");
 const collator = new Intl.Collator(undefined, { numeric: true });
@@ -9,8 +9,9 @@ for (const [column, title] of titles.entries()) {
     for (const other of titles) other.ariaSort = null;
     title.ariaSort = sign > 0 ? "ascending" : "descending";
 
-    const compare = title.classList.contains("number") ? (a, b) => parseFloat(a) - parseFloat(b) : collator.compare;
-    const isEmpty = (text) => text === "" || text === "?";
+    const hasNumbers = title.classList.contains("number");
+    const compare = hasNumbers ? (a, b) => parseFloat(a) - parseFloat(b) : collator.compare;
+    const isEmpty = (text) => (hasNumbers ? Number.isNaN(parseFloat(text)) : text === "");
     const rows = [...body.rows].sort((left, right) => {
       const [a, b] = [left, right].map((row) => row.cells[column].textContent);
       return isEmpty(a) - isEmpty(b) || sign * compare(a, b) || 0;

@@ -1,11 +1,15 @@
-//! The staff's page: what needs a decision, and every student's points, team and extensions.
+//! The staff's page: what needs a decision, what the runs have noted, and every student's points,
+//! team and extensions.
 
 use super::{caveats, page_with_script};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::late_days;
+use crate::grades::maxima::Maxima;
 use crate::grades::record::{Points, format_points, lab};
+use crate::grades::run_notes::RunNotes;
 use crate::html::Html;
 use crate::people::format_time;
+use crate::say::{FULL_LIST, MAX_NAMES};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A column between the students' names and the decisions.
@@ -29,11 +33,11 @@ impl Column {
     }
 
     /// Returns the column for a part or a lab. An empty name stands for the total.
-    fn points(name: &str, rows: &[Row]) -> Column {
+    fn points(name: &str, rows: &[Row], maxima: &Maxima) -> Column {
         let title = if name.is_empty() { "total" } else { name };
         let column = Column::new(title, "number", rows, |row| {
             let points = row.points(name);
-            if row.member.standing.is_excused(name) {
+            if maxima.is_excused(row, name) {
                 "excused".to_owned()
             } else if points == Points::default() {
                 String::new()
@@ -41,7 +45,10 @@ impl Column {
                 points.format_short()
             }
         });
-        Column { max: rows.iter().map(|row| row.points(name).max).reduce(f64::max), ..column }
+        Column {
+            max: rows.iter().map(|row| maxima.points(row, name).max).reduce(f64::max),
+            ..column
+        }
     }
 
     fn heading(&self) -> Html {
@@ -58,9 +65,10 @@ impl Column {
 }
 
 /// Returns the page. `links` has the address of each row's report.
-pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
+pub fn staff(gradebook: &Gradebook, links: &[String], runs: &[RunNotes]) -> String {
     let rows = &gradebook.rows;
-    let columns = columns(gradebook);
+    let maxima = gradebook.maxima();
+    let columns = columns(gradebook, &maxima);
 
     // List the students who need a decision first.
     let (undecided, others): (Vec<usize>, Vec<usize>) =
@@ -75,7 +83,7 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
             member.name_or_id(),
             if member.name_or_id() == member.id { "" } else { &member.id },
             columns.iter().map(|column| column.cell(index)).collect::<Html>(),
-            decisions(&rows[index], gradebook)
+            decisions(&rows[index], gradebook, &maxima)
         );
     }
 
@@ -83,16 +91,18 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
     let title =
         course.map_or("Grades for staff".to_owned(), |name| format!("{name}: grades for staff"));
     let body = html!(
-        "<h1>{}</h1>\n{}{}<p>Decisions needed: {} of {} students.</p>\n<p class=\"soft\">Do not \
-         share this page. Points include hidden and secret tests, late penalties and adjustments; \
-         ? marks ungraded tests. Click a title to sort.</p>\n<table class=\"staff\">\n<thead><tr>\
+        "<h1>{}</h1>\n{}<p><b>Decisions needed: {} of {} students.</b></p>\n{}{}\
+         <p class=\"soft\">Do not share this page. Points include hidden and secret tests, late \
+         penalties and adjustments; ? marks ungraded tests. Click a name to read every failure, or \
+         a title to sort.</p>\n<table class=\"staff\">\n<thead><tr>\
          <th><button>student</button></th>{}<th><button>decisions and notes</button></th></tr>\
          </thead>\n<tbody>\n{}</tbody>\n</table>\n{}",
         &title,
         caveats(&gradebook.caveats),
-        gradebook.time_notes().iter().map(|note| html!("<p>{}</p>\n", note)).collect::<Html>(),
         undecided.len(),
         rows.len(),
+        note_list(&class_notes(gradebook)),
+        run_notes(runs, rows),
         columns.iter().map(Column::heading).collect::<Html>(),
         lines,
         compilers(rows)
@@ -100,8 +110,59 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
     page_with_script(&title, body, Some(include_str!("sort.js")))
 }
 
+fn class_notes(gradebook: &Gradebook) -> Vec<String> {
+    let mut notes = Vec::from_iter(gradebook.settle_all_note());
+    notes.extend(gradebook.result_notes());
+    notes.extend(gradebook.adjustment_notes());
+    notes
+}
+
+/// Returns the notes of the last run, and of earlier ones on which a grade is still based.
+fn run_notes(runs: &[RunNotes], rows: &[Row]) -> Html {
+    let mut html = Html::default();
+    let mut shown = BTreeSet::new();
+    for (age, run) in runs.iter().enumerate() {
+        let students = Vec::from_iter(rows.iter().filter(|row| run.applies_to(row)));
+        let title = match students[..] {
+            _ if age == 0 => "the last run".to_owned(),
+            [] => continue,
+            [row] => format!("an earlier run that still counts for {}", row.member.display_name()),
+            _ => format!("an earlier run that still counts for {} students", students.len()),
+        };
+        let notes = Vec::from_iter(run.notes.iter().filter(|note| shown.insert(*note)).cloned());
+        if !notes.is_empty() {
+            html += html!(
+                "<details{}><summary>{} from {} ({})</summary>\n{}</details>\n",
+                if notes.len() <= MAX_NAMES { " open" } else { "" },
+                count_notes(notes.len()),
+                title,
+                run.parts().join(", "),
+                note_list(&notes)
+            );
+        }
+    }
+    html
+}
+
+fn count_notes(count: usize) -> String {
+    if count == 1 { "1 note".to_owned() } else { format!("{count} notes") }
+}
+
+fn note_list(notes: &[String]) -> Html {
+    if notes.is_empty() {
+        return Html::default();
+    }
+    let items = notes.iter().map(|note| match note.split_once(FULL_LIST) {
+        Some((note, names)) => {
+            html!("<li>{}<details><summary>Full list</summary>{}</details></li>\n", note, names)
+        }
+        None => html!("<li>{}</li>\n", note),
+    });
+    html!("<ul class=\"notes\">\n{}</ul>\n", items.collect::<Html>())
+}
+
 /// Returns the columns in which any student has an entry.
-fn columns(gradebook: &Gradebook) -> Vec<Column> {
+fn columns(gradebook: &Gradebook, maxima: &Maxima) -> Vec<Column> {
     let rows = &gradebook.rows;
     let mut columns = vec![
         Column::new("section", "", rows, |row| row.member.section.clone()),
@@ -109,11 +170,10 @@ fn columns(gradebook: &Gradebook) -> Vec<Column> {
     ];
 
     // Add a column for each part, and one for the sum of each lab with several parts.
-    let all_parts = BTreeSet::from_iter(rows.iter().flat_map(|row| row.student.parts.keys()));
-    for parts in Vec::from_iter(all_parts).chunk_by(|left, right| lab(left) == lab(right)) {
-        columns.extend(parts.iter().map(|part| Column::points(part, rows)));
+    for parts in Vec::from_iter(maxima.parts()).chunk_by(|left, right| lab(left) == lab(right)) {
+        columns.extend(parts.iter().map(|part| Column::points(part, rows, maxima)));
         if parts.len() > 1 {
-            let sum = Column::points(lab(parts[0]), rows);
+            let sum = Column::points(lab(parts[0]), rows, maxima);
             columns.push(Column {
                 title: gradebook.lab_title(&sum.title),
                 class: "number sum",
@@ -123,7 +183,7 @@ fn columns(gradebook: &Gradebook) -> Vec<Column> {
     }
 
     columns.extend([
-        Column { class: "number sum", ..Column::points("", rows) },
+        Column { class: "number sum", ..Column::points("", rows, maxima) },
         Column::new("days late", "number", rows, |row| {
             late_days::total(&row.member, &row.rubric).to_string()
         }),
@@ -167,7 +227,7 @@ fn compilers(rows: &[Row]) -> Html {
 }
 
 /// Returns a student's questions with their commands, and then the notes.
-fn decisions(row: &Row, gradebook: &Gradebook) -> Html {
+fn decisions(row: &Row, gradebook: &Gradebook, maxima: &Maxima) -> Html {
     let mut cell = Html::default();
     for question in gradebook.questions(row) {
         let commands = question.commands.iter().map(|command| html!("<code>{}</code>", command));
@@ -177,15 +237,30 @@ fn decisions(row: &Row, gradebook: &Gradebook) -> Html {
             commands.collect::<Html>()
         );
     }
-    for note in notes(row, gradebook) {
+    for note in notes(row, gradebook, maxima) {
         cell += html!("<div class=\"soft\">{}</div>", note);
+    }
+
+    // Many submissions have harmless notes about their files, so these are collapsed.
+    let file_notes = row.student.parts.values().flat_map(|part| part.notes.clone());
+    let file_notes = Vec::from_iter(file_notes.collect::<BTreeSet<_>>());
+    if !file_notes.is_empty() {
+        cell += html!(
+            "<details><summary>{} on the submission</summary>{}</details>",
+            count_notes(file_notes.len()),
+            note_list(&file_notes)
+        );
     }
     cell
 }
 
-fn notes(row: &Row, gradebook: &Gradebook) -> Vec<String> {
+fn notes(row: &Row, gradebook: &Gradebook, maxima: &Maxima) -> Vec<String> {
     let member = &row.member;
-    let mut notes = row.range_warnings();
+    let mut notes = row.compile_errors();
+    for (name, part) in &row.student.parts {
+        notes.extend(part.scored(name).ceiling_message());
+    }
+    notes.extend(row.range_warnings(maxima));
     notes.extend(row.caveats.iter().filter(|caveat| !gradebook.caveats.contains(caveat)).cloned());
     for part in row.kept.keys() {
         let submission = member.submission_for(part).map_or("", String::as_str);

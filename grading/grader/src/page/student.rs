@@ -12,6 +12,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the page.
 pub fn student(row: &Row, has_hidden_tests: bool) -> String {
+    page(&format!("{}: grades", row.member.name_or_id()), body(row, has_hidden_tests))
+}
+
+/// Returns the page on which staff read all of a student's results, published or not.
+pub fn student_for_staff(row: &Row) -> String {
+    let body = html!(
+        "<p class=\"caveat\">For staff only: this page includes hidden tests, secret tests and \
+         unpublished results. The page for the student is in the folder <code>reports</code>.</p>\n{}",
+        body(row, false)
+    );
+    page(&format!("{}: grades for staff", row.member.name_or_id()), body)
+}
+
+fn body(row: &Row, has_hidden_tests: bool) -> Html {
     let name = row.member.name_or_id();
     let course = row.rubric.name.as_ref().map(|course| html!("<p class=\"soft\">{}</p>\n", course));
     let mut body = html!("{}<h1>{}</h1>\n", course.unwrap_or_default(), name);
@@ -39,7 +53,7 @@ pub fn student(row: &Row, has_hidden_tests: bool) -> String {
         body += html!("<h2>{}: {}</h2>\n", name, row.points(name).format_long());
         body += results(part, &shared, &row.rubric.secret);
     }
-    page(&format!("{name}: grades"), body)
+    body
 }
 
 /// Says when each part was due, and when the work that counts was handed in.
@@ -91,10 +105,10 @@ fn problems(student: &Student, shared: &[&TestResult], secret: &BTreeSet<String>
             index + 1,
             count
         );
-        html += match &result.report {
-            Some(report) => html!("<pre>{}</pre>\n", report),
-            None => html!("<p>{}</p>\n", result.reason.as_deref().unwrap_or_default()),
-        };
+        html += html!("<p>{}</p>\n", result.reason.as_deref().unwrap_or_default());
+        if let Some(report) = &result.report {
+            html += html!("<pre>{}</pre>\n", report);
+        }
     }
 
     let mut others = Vec::from_iter(student.results().filter(|test| test.status != Status::Passed));
@@ -132,12 +146,15 @@ fn results(part: &PartResult, shared: &[&TestResult], secret: &BTreeSet<String>)
     )
 }
 
-/// Returns whether two tests did not even run, for the same reason, such as a compile error. Such a
-/// result has no seed.
+/// Returns whether something, such as a compile error, kept a test from running with any seed.
+fn did_not_run(result: &TestResult) -> bool {
+    result.reason.is_some() && result.seed.is_none()
+}
+
+/// Returns whether two tests did not run, for the same reason.
 fn is_same_problem(left: &TestResult, right: &TestResult) -> bool {
-    left.reason.is_some()
-        && left.seed.is_none()
-        && right.seed.is_none()
+    did_not_run(left)
+        && did_not_run(right)
         && left.reason == right.reason
         && left.report == right.report
 }
@@ -146,9 +163,11 @@ fn is_same_problem(left: &TestResult, right: &TestResult) -> bool {
 fn shared_problems(student: &Student) -> Vec<&TestResult> {
     // Take each problem once, from the second test that has it.
     let mut examples = Vec::new();
-    for (index, result) in student.results().enumerate() {
-        let earlier = student.results().take(index);
-        if earlier.filter(|other| is_same_problem(result, other)).count() == 1 {
+    let mut counts: BTreeMap<_, usize> = BTreeMap::new();
+    for result in student.results().filter(|result| did_not_run(result)) {
+        let count = counts.entry((&result.reason, &result.report)).or_default();
+        *count += 1;
+        if *count == 2 {
             examples.push(result);
         }
     }

@@ -1,21 +1,25 @@
 //! `adjustments.toml`: manual grade adjustments, stored with the grades. Regrading preserves them.
 //!
-//! New entries are appended, and the rest of the file is never touched. This lets people edit the
-//! file by hand, and lets two commands add adjustments concurrently. Rewriting the whole file could
-//! lose an update.
+//! People edit the file by hand, so commands preserve its comments and layout: they append entries,
+//! and only an import of marks changes existing ones.
 
 use crate::naming;
 use anyhow::{Context, anyhow, bail};
+use labrpc::atomic;
 use labs::suggest;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
+use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use toml_edit::{DocumentMut, Item};
 use unicode_normalization::UnicodeNormalization;
 
 /// The name of the file.
 pub const FILE: &str = "adjustments.toml";
+/// The name that stands for the sum of all labs, in place of a part.
+pub const TOTAL: &str = "total";
 
 /// An adjustment must add or deduct fewer points than this.
 const POINTS_LIMIT: f64 = 100_000.0;
@@ -50,30 +54,50 @@ pub struct Adjustment {
 }
 
 impl Adjustment {
-    /// Checks for typos before the adjustment is stored.
-    ///
-    /// # Errors
-    /// Returns an error if the submission or part is unknown. The message suggests similar names.
-    pub fn check(&self, ids: &[String], parts: &[String]) -> anyhow::Result<()> {
-        check_name("submission", &self.id, ids)?;
-        if self.part == default_part() { Ok(()) } else { check_name("part", &self.part, parts) }
+    /// Returns whether this is for a part and a reason, ignoring the reason's case and spacing.
+    pub(crate) fn has_purpose(&self, part: &str, reason: &str) -> bool {
+        let words = |text| str::split_whitespace(text).map(str::to_lowercase);
+        self.part == part && words(&self.reason).eq(words(reason))
     }
 
-    /// Returns whether two adjustments are equal apart from their dates.
+    /// Returns whether two adjustments are equal apart from their dates and their reasons' spacing,
+    /// which changes when the file is read.
     fn is_duplicate_of(&self, other: &Adjustment) -> bool {
-        Adjustment { date: other.date.clone(), ..self.clone() } == *other
+        self.id == other.id
+            && self.part == other.part
+            && self.points == other.points
+            && self.reason.split_whitespace().eq(other.reason.split_whitespace())
+    }
+
+    /// Returns the entry for the file. The date defaults to today.
+    fn into_entry(mut self) -> anyhow::Result<String> {
+        self.date.get_or_insert_with(today);
+        Ok(format!("\n[[adjustment]]\n{}", toml_edit::ser::to_string(&self)?))
     }
 }
 
-/// Fails unless `name` is one of `names`. `kind` says what it names, for the message.
-fn check_name(kind: &str, name: &str, names: &[String]) -> anyhow::Result<()> {
-    if names.iter().any(|candidate| candidate == name) {
-        return Ok(());
+fn today() -> String {
+    jiff::ZonedDateTime::now().date().to_string()
+}
+
+/// Parses a hand-typed name, which must be `total` or one of `parts`.
+///
+/// # Errors
+/// Returns an error if the name is unknown. The message suggests similar ones.
+pub fn parse_part(text: &str, parts: &[String]) -> anyhow::Result<String> {
+    let part = normalize_part(text);
+    if part == TOTAL || parts.contains(&part) {
+        return Ok(part);
     }
-    match &suggest::nearest(name, names)[..] {
-        [] => bail!("unknown {kind} `{name}`"),
-        suggestions => bail!("unknown {kind} `{name}`; did you mean {}?", suggestions.join(" or ")),
+    match &suggest::nearest(&part, parts)[..] {
+        [] => bail!("unknown part `{text}`; expected a name such as lab2b, lab2 or total"),
+        suggestions => bail!("unknown part `{text}`; did you mean {}?", suggestions.join(" or ")),
     }
+}
+
+/// Accepts other spellings of a part, for example `Lab 2B` for lab2b.
+pub(super) fn normalize_part(text: &str) -> String {
+    text.nfkc().filter(|ch| ch.is_alphanumeric()).collect::<String>().to_lowercase()
 }
 
 /// A hand-typed value, with or without quotes.
@@ -95,11 +119,8 @@ fn deserialize_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String
     })
 }
 
-/// Accepts other spellings of a part, for example `Lab 2B` for lab2b.
 fn deserialize_part<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    let normalized: String =
-        deserialize_text(deserializer)?.nfkc().filter(|ch| ch.is_alphanumeric()).collect();
-    Ok(normalized.to_lowercase())
+    Ok(normalize_part(&deserialize_text(deserializer)?))
 }
 
 fn deserialize_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
@@ -113,7 +134,7 @@ fn deserialize_date<'de, D: Deserializer<'de>>(
 }
 
 fn default_part() -> String {
-    "total".to_owned()
+    TOTAL.to_owned()
 }
 
 /// The outcome of adding an adjustment.
@@ -143,9 +164,7 @@ impl Adjustments {
         let Some(path) = naming::find_file(grades, FILE)? else {
             return Ok(Adjustments::default());
         };
-        let (text, _) = super::read(&path)?;
-        // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
-        let text = text.replace('\u{a0}', " ");
+        let text = read_text(&path)?;
         toml_edit::de::from_str(&text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             let line = 1 + before.matches('\n').count();
@@ -174,24 +193,21 @@ impl Adjustments {
         }
 
         // Refuse to append UTF-8 to a file in another encoding. Zero bytes indicate UTF-16.
-        let path = naming::find_file(grades, FILE)?.unwrap_or_else(|| grades.join(FILE));
+        let path = path_in(grades)?;
         let io_error = |error: std::io::Error| anyhow!("cannot write {}: {error}", path.display());
         let contents = std::fs::read(&path).unwrap_or_default();
         if std::str::from_utf8(&contents).is_err() || contents.contains(&0) {
             bail!("{} is not UTF-8. Save it as UTF-8, and run the command again", path.display());
         }
+        read_for_editing(&path)?;
 
         // Format the entry, after the header in a new file, and otherwise on a new line.
-        let today = || jiff::ZonedDateTime::now().date().to_string();
-        let new = Adjustment { date: Some(new.date.unwrap_or_else(today)), ..new };
-        let entry =
-            toml_edit::ser::to_string(&new).with_context(|| format!("cannot write {FILE}"))?;
         let prefix = match contents.last() {
             None => FILE_HEADER,
             Some(b'\n') => "",
             Some(_) => "\n",
         };
-        let text = format!("{prefix}\n[[adjustment]]\n{entry}");
+        let text = format!("{prefix}{}", new.into_entry()?);
 
         let mut file =
             OpenOptions::new().create(true).append(true).open(&path).map_err(io_error)?;
@@ -203,6 +219,77 @@ impl Adjustments {
         }
         Ok(AppendOutcome::New)
     }
+
+    /// Stores all `marks` or none. Each is for another student, and replaces that student's entries
+    /// with the same part and reason. `current_id` finds the student for whom an entry was written.
+    ///
+    /// Returns the points that were replaced, by student.
+    pub(crate) fn set<'a>(
+        grades: &Path,
+        marks: &[Adjustment],
+        current_id: impl Fn(&str) -> Option<&'a str>,
+    ) -> anyhow::Result<BTreeMap<String, f64>> {
+        let path = path_in(grades)?;
+        let existing = Adjustments::load(grades)?.entries;
+        let mut document = read_for_editing(&path)?;
+        let by_id: BTreeMap<&str, &Adjustment> =
+            marks.iter().map(|mark| (mark.id.as_str(), mark)).collect();
+
+        // Correct the existing entries. If a student has several, the first gets all the points.
+        let mut previous = BTreeMap::new();
+        let tables = document.get_mut("adjustment").and_then(Item::as_array_of_tables_mut);
+        let tables = tables.into_iter().flat_map(toml_edit::ArrayOfTables::iter_mut);
+        for (entry, table) in existing.iter().zip(tables) {
+            let Some(mark) = by_id.get(current_id(&entry.id).unwrap_or(&entry.id)) else {
+                continue;
+            };
+            if !entry.has_purpose(&mark.part, &mark.reason) {
+                continue;
+            }
+            let points = if previous.contains_key(&mark.id) { 0.0 } else { mark.points };
+            if entry.points != points {
+                table["points"] = toml_edit::value(points);
+                table["date"] = toml_edit::value(today());
+            }
+            *previous.entry(mark.id.clone()).or_insert(0.0) += entry.points;
+        }
+
+        // Add the others.
+        let mut text = document.to_string();
+        for mark in marks.iter().filter(|mark| !previous.contains_key(&mark.id)) {
+            text += &mark.clone().into_entry()?;
+        }
+        let write = || {
+            let replacement = atomic::Replacement::create(&path, atomic::Options::default())?;
+            replacement.file().write_all(text.as_bytes())?;
+            replacement.commit_durably()
+        };
+        write().with_context(|| format!("cannot write {}", path.display()))?;
+        Ok(previous)
+    }
+}
+
+fn path_in(grades: &Path) -> anyhow::Result<PathBuf> {
+    Ok(naming::find_file(grades, FILE)?.unwrap_or_else(|| grades.join(FILE)))
+}
+
+fn read_text(path: &Path) -> anyhow::Result<String> {
+    let (text, _) = starter::course::read_file(path)?;
+    // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
+    Ok(text.replace('\u{a0}', " "))
+}
+
+/// Reads the file with its comments. Fails if an appended entry would make it invalid.
+fn read_for_editing(path: &Path) -> anyhow::Result<DocumentMut> {
+    let text = if path.exists() { read_text(path)? } else { FILE_HEADER.to_owned() };
+    let document: DocumentMut = text.parse()?;
+    if document.get("adjustment").is_some_and(Item::is_array) {
+        bail!(
+            "cannot add to {FILE}: it has the form `adjustment = [...]`. Start each entry with a \
+             line `[[adjustment]]` instead"
+        );
+    }
+    Ok(document)
 }
 
 /// Parses a hand-typed point value: `+5`, `-2.5` or `2,5`.

@@ -19,6 +19,7 @@ mod file_names;
 mod index;
 mod late;
 mod link;
+mod marks;
 mod notes;
 mod person;
 mod roles;
@@ -29,15 +30,16 @@ mod table;
 mod teams;
 mod times;
 
-pub use adjustments::{Adjustment, Adjustments, AppendOutcome, FILE as ADJUSTMENTS, parse_points};
+pub use adjustments::{
+    Adjustment, Adjustments, AppendOutcome, FILE as ADJUSTMENTS, TOTAL, parse_part, parse_points,
+};
 pub use class_list::ClassList;
 pub(crate) use index::Index;
 pub use late::Lateness;
 pub(crate) use late::{add_days, days_late, format_time, is_before_last_day};
 pub use link::{MatchedClass, MatchedStudent, link};
+pub(crate) use marks::Mark;
 pub use notes::Notes;
 pub use person::{Extension, Length, Person, Standing};
 pub use starter::course::{LastDay, LateRule, Rubric};
 pub use times::Times;
-
-use starter::course::read_file as read;

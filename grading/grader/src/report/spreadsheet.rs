@@ -1,4 +1,4 @@
-//! Writes `grades.csv` in a form that spreadsheets open correctly.
+//! Writes `grades.csv` and `parts.csv` in a form that spreadsheets open correctly.
 //!
 //! - Excel recognizes UTF-8 only by a byte order mark.
 //! - In locales with decimal commas, Excel expects semicolons between cells. The delimiter is
@@ -8,6 +8,7 @@
 
 use crate::dates::MONTHS;
 use crate::grades::gradebook::{Gradebook, Member, Row};
+use crate::grades::maxima::Maxima;
 use crate::grades::record::{Points, format_points, labs};
 use labs::error::CliError;
 use std::collections::BTreeSet;
@@ -40,15 +41,20 @@ pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
     let mut records = vec![layout.header()];
     records.extend(gradebook.rows.iter().map(|row| layout.cells(row)));
 
-    let mut writer = csv::WriterBuilder::new()
-        .delimiter(if layout.uses_decimal_comma { b';' } else { b',' })
-        .from_writer(BYTE_ORDER_MARK.to_vec());
-    for record in records {
-        writer
-            .write_record(record)
-            .map_err(|error| CliError::failed(format!("cannot write grades.csv: {error}")))?;
-    }
-    writer.into_inner().map_err(CliError::failed)
+    layout.encode(records)
+}
+
+/// Like [`csv()`], but with a column for each part, and with each student's maximum. The parts and
+/// the other adjustments add up to the total.
+pub(crate) fn parts_csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
+    let layout = Layout::new(gradebook);
+    let mut titles = layout.personal_titles();
+    titles.extend(layout.maxima.parts());
+    titles.extend(["other adjustments", "total", "maximum", "not graded", "note"]);
+
+    let mut records = vec![titles.into_iter().map(str::to_owned).collect()];
+    records.extend(gradebook.rows.iter().map(|row| layout.part_cells(row)));
+    layout.encode(records)
 }
 
 /// The columns and the number format of a class's file.
@@ -56,6 +62,7 @@ struct Layout<'a> {
     /// The personal data that at least one student has.
     personal: Vec<Column>,
     labs: Vec<&'a str>,
+    maxima: Maxima,
     has_late_days: bool,
     uses_decimal_comma: bool,
 }
@@ -69,15 +76,37 @@ impl<'a> Layout<'a> {
         Layout {
             personal,
             labs: labs(rows.iter().map(|row| &row.student)),
+            maxima: gradebook.maxima(),
             has_late_days: rubric.late_days.is_some()
                 || rows.iter().any(|row| row.late_days.is_some()),
             uses_decimal_comma: rubric.semicolons,
         }
     }
 
-    fn header(&self) -> Vec<String> {
+    fn encode(&self, records: Vec<Vec<String>>) -> Result<Vec<u8>, CliError> {
+        let mut writer = csv::WriterBuilder::new()
+            .delimiter(if self.uses_decimal_comma { b';' } else { b',' })
+            .from_writer(BYTE_ORDER_MARK.to_vec());
+        for record in records {
+            writer.write_record(record).map_err(CliError::failed)?;
+        }
+        writer.into_inner().map_err(CliError::failed)
+    }
+
+    fn personal_titles(&self) -> Vec<&str> {
         let mut titles = vec!["id"];
         titles.extend(self.personal.iter().map(|column| column.title));
+        titles
+    }
+
+    fn personal_cells(&self, member: &Member) -> Vec<String> {
+        let mut cells = vec![text_cell(&member.id)];
+        cells.extend(self.personal.iter().map(|Column { field, .. }| text_cell(field(member))));
+        cells
+    }
+
+    fn header(&self) -> Vec<String> {
+        let mut titles = self.personal_titles();
         titles.extend(&self.labs);
         titles.extend(["total", "not graded"]);
         if self.has_late_days {
@@ -89,18 +118,8 @@ impl<'a> Layout<'a> {
 
     /// Returns a student's cells, in the order of the header.
     fn cells(&self, row: &Row) -> Vec<String> {
-        let mut cells = vec![text_cell(&row.member.id)];
-        for Column { field, .. } in &self.personal {
-            cells.push(text_cell(field(&row.member)));
-        }
-
-        for lab in &self.labs {
-            if row.member.standing.is_excused(lab) {
-                cells.push("excused".to_owned());
-            } else {
-                cells.push(self.points_cell(row.points(lab)));
-            }
-        }
+        let mut cells = self.personal_cells(&row.member);
+        cells.extend(self.labs.iter().map(|lab| self.grade_cell(row, lab)));
         let total = row.total();
         cells.push(self.points_cell(total));
         cells.push(self.number(total.ungraded));
@@ -113,6 +132,32 @@ impl<'a> Layout<'a> {
         }
         cells.push(note(row));
         cells
+    }
+
+    /// Returns a student's cells in `parts.csv`.
+    fn part_cells(&self, row: &Row) -> Vec<String> {
+        let mut cells = self.personal_cells(&row.member);
+        cells.extend(self.maxima.parts().map(|part| self.grade_cell(row, part)));
+
+        let shown: Vec<&str> =
+            self.maxima.parts().filter(|part| !self.maxima.is_excused(row, part)).collect();
+        let others = row.adjustments.iter().filter(|other| !shown.contains(&other.part.as_str()));
+        let total = row.total();
+        cells.extend([
+            self.number(others.map(|adjustment| adjustment.points).sum()),
+            self.points_cell(total),
+            self.number(self.maxima.total(row).max),
+            self.number(total.ungraded),
+            note(row),
+        ]);
+        cells
+    }
+
+    fn grade_cell(&self, row: &Row, lab_or_part: &str) -> String {
+        if self.maxima.is_excused(row, lab_or_part) {
+            return "excused".to_owned();
+        }
+        self.points_cell(row.points(lab_or_part))
     }
 
     /// The cell stays empty until there is a result. A zero would be misleading.

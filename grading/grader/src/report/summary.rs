@@ -4,14 +4,16 @@
 use crate::grades::gradebook::{Gradebook, Member, Row};
 use crate::grades::late_days::LateDays;
 use crate::grades::ledger::Ledger;
-use crate::grades::record::{
-    FORMAT_VERSION, PartResult, Points, Student, TestResult, format_points, lab, labs,
-};
+use crate::grades::questions::command;
+use crate::grades::record::{FORMAT_VERSION, PartResult, Points, Student, TestResult, lab, labs};
+use crate::grades::run_notes::RunNotes;
 use crate::grades::store::Store;
 use crate::page;
-use crate::people::{ADJUSTMENTS, Adjustment};
+use crate::people::Adjustment;
 use crate::report::spreadsheet;
 use crate::report::visible::{for_students, without_hidden};
+use crate::say::brief;
+use anyhow::Context;
 use labs::error::CliError;
 use raftlab_table::{LEFT, RIGHT};
 use serde::{Deserialize, Serialize};
@@ -57,6 +59,8 @@ const BASELINE_FILE: &str = "grades-before-run.json";
 const STAFF_PAGE: &str = "staff.html";
 /// The folder with the students' pages.
 pub(crate) const PAGES_DIR: &str = "reports";
+/// The folder with the same pages for staff, which include hidden and unpublished results.
+const STAFF_PAGES_DIR: &str = "staff-reports";
 
 /// Returns the file name of each row's page. Two IDs may differ only in characters that are not
 /// allowed in file names.
@@ -74,11 +78,17 @@ pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
     names
 }
 
-/// Writes the ledger, `grades.json`, `grades.csv` and the pages. Returns the grades.
+/// Writes the ledger, `grades.json`, the CSV files and the pages. Returns the grades.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read or written.
 pub fn write(store: &Store) -> Result<Gradebook, CliError> {
+    // Generated files need not be under version control, so their folders may be missing.
+    for folder in [PAGES_DIR, STAFF_PAGES_DIR].map(|name| store.path.join(name)) {
+        std::fs::create_dir_all(&folder)
+            .with_context(|| format!("cannot create {}", folder.display()))?;
+    }
+
     let gradebook = Gradebook::load(store)?;
     Ledger::record(store, &gradebook.rows)?;
 
@@ -89,6 +99,7 @@ pub fn write(store: &Store) -> Result<Gradebook, CliError> {
     };
     store.write_json(&store.path.join(GRADES_FILE), &grades)?;
     store.write(&store.path.join("grades.csv"), &spreadsheet::csv(&gradebook)?)?;
+    store.write(&store.path.join("parts.csv"), &spreadsheet::parts_csv(&gradebook)?)?;
     write_pages(store, &gradebook)?;
     Ok(gradebook)
 }
@@ -99,12 +110,43 @@ fn write_pages(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
     store.write(&store.path.join("class.html"), page::class(&visible).as_bytes())?;
 
     let names = page_names(&visible.rows);
-    let links: Vec<String> = names.iter().map(|name| format!("{PAGES_DIR}/{name}")).collect();
-    store.write(&store.path.join(STAFF_PAGE), page::staff(gradebook, &links).as_bytes())?;
+    remove_other_pages(store, &names)?;
+    write_staff_pages(store, gradebook, &names)?;
 
     for (row, name) in for_students(store, gradebook)?.iter().zip(names) {
         let path = store.path.join(PAGES_DIR).join(name);
         store.write(&path, page::student(row, !row.rubric.hidden.is_empty()).as_bytes())?;
+    }
+    Ok(())
+}
+
+fn write_staff_pages(
+    store: &Store,
+    gradebook: &Gradebook,
+    names: &[String],
+) -> Result<(), CliError> {
+    let links: Vec<String> = names.iter().map(|name| format!("{STAFF_PAGES_DIR}/{name}")).collect();
+    for (row, link) in gradebook.rows.iter().zip(&links) {
+        store.write(&store.path.join(link), page::student_for_staff(row).as_bytes())?;
+    }
+    let page = page::staff(gradebook, &links, &RunNotes::load(store)?);
+    store.write(&store.path.join(STAFF_PAGE), page.as_bytes())
+}
+
+/// Deletes the pages of students who have left or have a new ID. Our pages come in pairs, so a file
+/// that staff have put into one of the folders stays.
+fn remove_other_pages(store: &Store, names: &[String]) -> anyhow::Result<()> {
+    for entry in std::fs::read_dir(store.path.join(STAFF_PAGES_DIR)).into_iter().flatten().flatten()
+    {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let students_page = store.path.join(PAGES_DIR).join(&name);
+        let is_page = students_page.extension().is_some_and(|extension| extension == "html");
+        if is_page && !names.contains(&name) && students_page.is_file() {
+            for path in [students_page, entry.path()] {
+                std::fs::remove_file(&path)
+                    .with_context(|| format!("cannot delete {}", path.display()))?;
+            }
+        }
     }
     Ok(())
 }
@@ -117,7 +159,7 @@ pub fn file_name(id: &str) -> String {
 
 fn student_grades(row: &Row) -> StudentGrades {
     let parts = row.student.parts.keys().flat_map(|part| [part.as_str(), lab(part)]);
-    let names: BTreeSet<&str> = parts.collect();
+    let names: BTreeSet<&str> = parts.chain(row.adjusted_names()).collect();
     let mut points: BTreeMap<String, Points> =
         names.into_iter().map(|name| (name.to_owned(), row.points(name))).collect();
     points.insert("total".to_owned(), row.total());
@@ -181,10 +223,10 @@ fn restore_row(graded: StudentGrades) -> Row {
 
     // The file does not list the penalties, but its points include them.
     for part in row.member.late.keys() {
-        let penalty = match points.get(part) {
-            Some(written) => row.points(part).points - written.points,
-            None => 0.0,
-        };
+        let Some(written) = points.get(part) else { continue };
+        let adjustments = row.adjustments.iter().filter(|adjustment| adjustment.part == *part);
+        let bonus: f64 = adjustments.map(|adjustment| adjustment.points).sum();
+        let penalty = row.student.points(part).points + bonus - written.points;
         row.late.insert(part.clone(), penalty);
     }
     row
@@ -198,11 +240,12 @@ pub fn table(gradebook: &Gradebook) -> String {
     header.extend(labs.iter().map(|lab| gradebook.lab_title(lab)));
     header.push("first problem".to_owned());
 
+    let maxima = gradebook.maxima();
     let mut rows = vec![header];
     for row in &gradebook.rows {
         let mut cells = vec![one_line(&row.member)];
         for lab in &labs {
-            if row.member.standing.is_excused(lab) {
+            if maxima.is_excused(row, lab) {
                 cells.push("excused".to_owned());
             } else {
                 cells.push(row.points(lab).format_short());
@@ -218,10 +261,11 @@ pub fn table(gradebook: &Gradebook) -> String {
     let columns = [vec![LEFT], vec![RIGHT.at_least(6); labs.len()], vec![LEFT]].concat();
     let mut out = raftlab_table::render(&columns, &rows);
     if gradebook.rows.iter().any(Row::needs_review) {
-        out.push_str(
-            "\n?  Some tests could not be graded and need your review. Run `cargo grade show \
-             STUDENT` to see why, and `cargo grade settle` to decide.\n",
-        );
+        out.push_str(&format!(
+            "\n?  Some tests could not be graded and need your review. Run `{}` to see why, and \
+             `cargo grade settle` to decide.\n",
+            command(&gradebook.folder, "show STUDENT")
+        ));
     }
     out
 }
@@ -246,28 +290,17 @@ fn one_line(member: &Member) -> String {
 /// Warns about grades that may still change, and about adjustments that have no effect or take a
 /// grade out of its range.
 pub(crate) fn warn(gradebook: &Gradebook) {
-    for note in [gradebook.caveat_notes(), gradebook.flag_notes()].concat() {
+    let notes = [gradebook.caveat_notes(), gradebook.flag_summary(), gradebook.adjustment_notes()];
+    for note in notes.concat() {
         note!("{note}");
-    }
-    for warning in gradebook.rows.iter().flat_map(Row::range_warnings) {
-        note!("{warning}");
-    }
-    for adjustment in &gradebook.unmatched_adjustments {
-        note!(
-            "{ADJUSTMENTS}: the adjustment of {} points for `{}` in `{}` has no effect: unknown \
-             student or part",
-            format_points(adjustment.points),
-            adjustment.id,
-            adjustment.part
-        );
     }
 }
 
 /// Prints the grades table and the path to the grades file.
 pub fn report(store: &Store, gradebook: &Gradebook) {
     say!("{}", table(gradebook).trim_end_matches('\n'));
-    for note in gradebook.time_notes().into_iter().chain(gradebook.release_note()) {
-        say!("\n{note}");
+    for note in gradebook.result_notes() {
+        say!("\n{}", brief(&note));
     }
     warn(gradebook);
     say!(

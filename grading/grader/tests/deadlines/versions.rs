@@ -130,9 +130,10 @@ fn a_grade_outside_its_range_is_reported() {
         ("total", -11.0, "ana has -1 points in total, which is less than zero"),
     ] {
         let graded = grade(&rubric(""), CLASS_CSV, &[commit("2026-09-30 12:00", [5, 0, 0])]);
-        assert!(graded.gradebook.rows[0].range_warnings().is_empty());
+        assert!(graded.gradebook.rows[0].range_warnings(&graded.gradebook.maxima()).is_empty());
         adjust(&graded.store, "ana", part, points, "talk");
-        let warnings = load_grades(&graded.store).rows[0].range_warnings();
+        let warnings =
+            load_grades(&graded.store).rows[0].range_warnings(&graded.gradebook.maxima());
         assert_eq!(warnings, [format!("{expected}. Check the adjustments")]);
     }
 }

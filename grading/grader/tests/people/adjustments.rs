@@ -1,7 +1,7 @@
 //! Tests of manual adjustments.
 
 use crate::support::{error_message, temp_dir, write_file};
-use grader::people::{Adjustment, Adjustments, AppendOutcome, parse_points};
+use grader::people::{Adjustment, Adjustments, AppendOutcome, parse_part, parse_points};
 
 fn adjustment(id: &str, part: &str, points: f64) -> Adjustment {
     crate::support::adjustment(id, part, points, "A typo in the \"handout\"")
@@ -65,16 +65,12 @@ fn errors_include_the_line_number() {
 
 #[test]
 fn typos_produce_suggestions() {
-    let ids = ["alice", "bob"].map(str::to_owned);
     let parts = ["lab2a", "lab2b"].map(str::to_owned);
-    let check = |id, part| adjustment(id, part, 1.0).check(&ids, &parts);
-    assert!(check("alice", "total").is_ok() && check("bob", "lab2a").is_ok());
+    for (text, part) in [("total", "total"), ("lab2a", "lab2a"), ("Lab 2B", "lab2b")] {
+        assert_eq!(parse_part(text, &parts).ok().as_deref(), Some(part));
+    }
     assert_eq!(
-        error_message(check("alise", "total")),
-        "unknown submission `alise`; did you mean alice?"
-    );
-    assert_eq!(
-        error_message(check("bob", "lab3")),
+        error_message(parse_part("lab3", &parts)),
         "unknown part `lab3`; did you mean lab2a or lab2b?"
     );
 }
@@ -86,5 +82,27 @@ fn reads_points_as_people_type_them() {
     }
     for invalid in ["five", "", "inf", "NaN", "1.000,5"] {
         assert!(parse_points(invalid).is_err(), "{invalid}");
+    }
+}
+
+#[test]
+fn a_repeated_adjustment_is_recognized_whatever_its_reason_contains() {
+    let folder = temp_dir();
+    for reason in ["a\u{a0}talk", "two\r\nlines", " padded "] {
+        let new = Adjustment { reason: reason.to_owned(), ..adjustment("alice", "total", 1.0) };
+        let append = || Adjustments::append(folder.path(), new.clone()).expect("it is writable");
+        assert_eq!(append(), AppendOutcome::New);
+        assert_ne!(append(), AppendOutcome::New, "{reason:?}");
+    }
+}
+
+#[test]
+fn appending_never_makes_the_file_invalid() {
+    let folder = temp_dir();
+    for text in ["adjustment = []", "adjustment = [{ id = 'bob', points = 1, why = 'x' }]"] {
+        write_file(folder.path().join("adjustments.toml"), text);
+        let result = Adjustments::append(folder.path(), adjustment("alice", "total", 1.0));
+        assert!(error_message(result).contains("[[adjustment]]"));
+        assert!(Adjustments::load(folder.path()).is_ok());
     }
 }

@@ -60,7 +60,7 @@ pub fn markdown_table(gradebook: &Gradebook) -> String {
     if gradebook.rows.iter().any(Row::needs_review) {
         out.push_str("\n?: some tests could not be graded and need review.\n");
     }
-    for note in [gradebook.caveat_notes(), gradebook.flag_notes()].concat() {
+    for note in [gradebook.caveat_notes(), gradebook.flag_summary()].concat() {
         out.push_str(&format!("\n{}\n", escape_markdown(&note)));
     }
     out

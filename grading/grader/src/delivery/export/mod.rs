@@ -64,9 +64,10 @@ fn export_submission(
 
     // The check may add caveats to the grade, so the row is read again.
     staleness::check(&store, row.member.submission.as_deref())?;
-    let checked = Gradebook::load(&store)?.rows;
-    let row = checked.iter().find(|other| other.member == row.member).unwrap_or(row);
-    for warning in [row.caveats.clone(), row.flag_messages(), row.range_warnings()].concat() {
+    let checked = Gradebook::load(&store)?;
+    let row = checked.rows.iter().find(|other| other.member == row.member).unwrap_or(row);
+    let range_warnings = row.range_warnings(&checked.maxima());
+    for warning in [row.caveats.clone(), row.flag_messages(), range_warnings].concat() {
         note!("{warning}");
     }
 

@@ -15,6 +15,7 @@ use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::ledger::Ledger;
 use crate::grades::record::Student;
 use crate::grades::released::Releases;
+use crate::grades::run_notes::RunNotes;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::people::Adjustments;
@@ -160,6 +161,7 @@ fn copy_staff_records(folders: &[Store], out: &Store) -> Result<(), CliError> {
             Ledger::copy(folder, out)?;
         }
         Releases::copy(folder, out)?;
+        RunNotes::copy(folder, out)?;
         for adjustment in Adjustments::load(&folder.path).map_err(CliError::usage)?.entries {
             Adjustments::append(&out.path, adjustment).map_err(CliError::failed)?;
         }
