@@ -346,6 +346,9 @@ pub struct RunArguments {
     /// Confirm that the course file or secret tests of the last run were removed on purpose.
     #[arg(long)]
     pub allow_missing: bool,
+    /// Whether the submissions are returned exams, whose code was handed out.
+    #[arg(skip)]
+    pub is_exam: bool,
     /// Number of submissions to grade in parallel [default: one per processor].
     #[arg(long, short, value_name = "J")]
     pub jobs: Option<NonZeroUsize>,

@@ -7,6 +7,7 @@ mod crashes;
 mod deadlines;
 mod deductions;
 mod delivery;
+mod equal_parts;
 mod grades;
 mod imports;
 mod intake;

@@ -11,6 +11,7 @@ use crate::commands::regrade::{self, Regrade};
 use crate::delivery::machines;
 use crate::grades::backdated;
 use crate::grades::choices::Choices;
+use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::ledger::Ledger;
 use crate::grades::lock::Lock;
@@ -265,6 +266,10 @@ impl Run<'_> {
         let work: Vec<Work> = submissions.into_iter().map(Work::New).collect();
         prepared_kit.grade(&store, seeds, &work)?;
         kit.compare_with_releases(&store)?;
+        if !self.arguments.is_exam {
+            EqualParts::add_parts(&store, &parts, &matches)?;
+            EqualParts::update(&store, &kit.solution())?;
+        }
         regrade::update_kept(&store, &kit, Options { parts: parts.clone(), ..options })?;
 
         RunState::finish(&store, &parts)?;

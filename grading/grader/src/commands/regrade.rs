@@ -1,6 +1,7 @@
 //! Regrades stored submissions under the original conditions: each part with the files that were
 //! submitted for it, the same seeds, and the solutions that have been released.
 
+use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
 use crate::grades::record::is_selected;
 use crate::grades::record::{Seeds, Student};
@@ -68,6 +69,7 @@ impl Regrade {
         let kit = Kit::discover()?;
         self.run(destination, &kit, options.clone())?;
         update_kept(destination, &kit, options)?;
+        EqualParts::update(destination, &kit.solution())?;
         summary::write(destination)
     }
 

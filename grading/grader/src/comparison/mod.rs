@@ -14,3 +14,6 @@ mod verbatim;
 
 pub use fingerprint::{Fingerprint, Fingerprinter};
 pub use solution::Solution;
+
+/// Increment this when fingerprints change, so that the stored ones are calculated again.
+pub(crate) const VERSION: u32 = 1;

@@ -45,6 +45,7 @@ pub(super) fn main(
         class: returned_dir.to_owned(),
         out: folders.grades,
         part: vec![part.to_owned()],
+        is_exam: true,
         ..RunArguments::default()
     };
     let _ = class::grade(kit, &run)?;

@@ -17,6 +17,7 @@ pub mod candidates;
 pub mod choices;
 pub mod decisions;
 pub mod earlier;
+pub mod equal_parts;
 pub mod gradebook;
 pub mod keep;
 pub mod late_days;

@@ -5,6 +5,7 @@
 //! attempts/alice.json    the results of versions that may count instead, because they were handed in earlier
 //! taken/HASH/            the student files of one submission, as they were graded
 //! ledger.json            the work that counts for each student and part
+//! fingerprints.json      what each version has in each part, to find equal code
 //! released.json          when solutions were released, and which versions match them
 //! run.json               what the runs set out to grade, and which solutions are released
 //! notes.json             how the runs interpreted their inputs

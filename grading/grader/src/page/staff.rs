@@ -65,7 +65,12 @@ impl Column {
 }
 
 /// Returns the page. `links` has the address of each row's report.
-pub fn staff(gradebook: &Gradebook, links: &[String], runs: &[RunNotes]) -> String {
+pub fn staff(
+    gradebook: &Gradebook,
+    links: &[String],
+    runs: &[RunNotes],
+    equal_parts: &[String],
+) -> String {
     let rows = &gradebook.rows;
     let maxima = gradebook.maxima();
     let columns = columns(gradebook, &maxima);
@@ -101,7 +106,7 @@ pub fn staff(gradebook: &Gradebook, links: &[String], runs: &[RunNotes]) -> Stri
         caveats(&gradebook.caveats),
         undecided.len(),
         rows.len(),
-        note_list(&class_notes(gradebook)),
+        note_list(&[&class_notes(gradebook)[..], equal_parts].concat()),
         run_notes(runs, rows),
         columns.iter().map(Column::heading).collect::<Html>(),
         lines,

@@ -18,6 +18,8 @@ pub struct MatchedClass {
     pub unmatched: Vec<String>,
     /// Who has handed in each submission, by its ID, as positions in `people`.
     pub submitters: BTreeMap<String, BTreeSet<usize>>,
+    /// The IDs of the submissions of each student or team that has several.
+    pub related: BTreeSet<BTreeSet<String>>,
     /// Notes about ambiguous, shared, missing and duplicate submissions.
     pub notes: Vec<String>,
     /// What these notes and those of the lists leave out in a large class.
@@ -65,6 +67,10 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
     let mut choices = Vec::new();
     let mut recipients = People::new();
     for (index, (person, candidates)) in roster.people.iter().zip(candidates).enumerate() {
+        if candidates.len() > 1 {
+            let ids = candidates.iter().map(|candidate| candidate.submission.id.clone());
+            matches.related.insert(ids.collect());
+        }
         let chosen = choose(candidates, &mut choices);
         if let Some(submission) = chosen {
             let submitters = &matches.submitters[&submission.id];

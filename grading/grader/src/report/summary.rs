@@ -1,6 +1,7 @@
 //! Writes the grades of a class as a terminal table, as JSON, and as pages. `spreadsheet` writes
 //! them as CSV.
 
+use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{Gradebook, Member, Row};
 use crate::grades::late_days::LateDays;
 use crate::grades::ledger::Ledger;
@@ -129,7 +130,8 @@ fn write_staff_pages(
     for (row, link) in gradebook.rows.iter().zip(&links) {
         store.write(&store.path.join(link), page::student_for_staff(row).as_bytes())?;
     }
-    let page = page::staff(gradebook, &links, &RunNotes::load(store)?);
+    let equal_parts = EqualParts::notes(store, &gradebook.rows)?;
+    let page = page::staff(gradebook, &links, &RunNotes::load(store)?, &equal_parts);
     store.write(&store.path.join(STAFF_PAGE), page.as_bytes())
 }
 
@@ -296,12 +298,31 @@ pub(crate) fn warn(gradebook: &Gradebook) {
     }
 }
 
+/// Prints the first notes on equal parts.
+fn print_equal_parts(store: &Store, gradebook: &Gradebook) {
+    const MAX_NOTES: usize = 10;
+    // Writing the staff's page has already reported any error.
+    let notes = EqualParts::notes(store, &gradebook.rows).unwrap_or_default();
+    if notes.is_empty() {
+        return;
+    }
+
+    say!("\nEqual code, which costs no points and needs no decision:");
+    for note in notes.iter().take(MAX_NOTES) {
+        say!("  {}", brief(note));
+    }
+    if notes.len() > MAX_NOTES {
+        say!("  {STAFF_PAGE} lists all {} groups.", notes.len());
+    }
+}
+
 /// Prints the grades table and the path to the grades file.
 pub fn report(store: &Store, gradebook: &Gradebook) {
     say!("{}", table(gradebook).trim_end_matches('\n'));
     for note in gradebook.result_notes() {
         say!("\n{}", brief(&note));
     }
+    print_equal_parts(store, gradebook);
     warn(gradebook);
     say!(
         "\nGrades written to {}. For an overview, open {}.",

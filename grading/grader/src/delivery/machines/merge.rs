@@ -11,6 +11,7 @@ use super::{SHARD_FILE, Shard, ShardRecord};
 use crate::delivery::cli::MergeArguments;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
+use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::ledger::Ledger;
 use crate::grades::record::Student;
@@ -161,6 +162,7 @@ fn copy_staff_records(folders: &[Store], out: &Store) -> Result<(), CliError> {
             Ledger::copy(folder, out)?;
         }
         Releases::copy(folder, out)?;
+        EqualParts::copy(folder, out)?;
         RunNotes::copy(folder, out)?;
         for adjustment in Adjustments::load(&folder.path).map_err(CliError::usage)?.entries {
             Adjustments::append(&out.path, adjustment).map_err(CliError::failed)?;
