@@ -7,7 +7,7 @@
 
 use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
-use crate::commands::{class, diff};
+use crate::commands::{class, course_files, diff};
 use crate::disk::{ensure_empty, ensure_not_input};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::record::is_selected;
@@ -16,6 +16,7 @@ use crate::grades::store::Store;
 use crate::people::Rubric;
 use crate::report::staleness;
 use crate::report::summary;
+use crate::runner::kit::Kit;
 use crate::runner::session::Options;
 use anyhow::Context;
 use flate2::Compression;
@@ -158,6 +159,9 @@ fn rehearse_stored(
     new: &Store,
     arguments: &RehearseArguments,
 ) -> Result<Gradebook, CliError> {
+    if let Some(missing) = course_files::describe_missing(old, &Kit::discover()?)? {
+        note!("{missing}");
+    }
     RunState::reset(new, None)?;
 
     // Remove the results that are rehearsed, so that none passes for unchanged without a run. The
@@ -211,6 +215,14 @@ fn rehearse_run(
     };
     let rubric = separate(&inputs.rubric);
     let people = separate(&inputs.people);
+    // The list of times is the only other file that a run records.
+    let known = [inputs.rubric.as_ref(), inputs.people.as_ref(), inputs.course_path()];
+    let mut others =
+        inputs.lists.iter().filter(|(path, hash)| hash.is_some() && !known.contains(&Some(path)));
+    let times = match (others.next(), others.next()) {
+        (Some((path, _)), None) if inputs.course_path().is_some() => separate(&Some(path.clone())),
+        _ => None,
+    };
 
     let gradebook = Gradebook::load(old)?;
     for (kind, part) in runs(&gradebook, &arguments.part) {
@@ -221,6 +233,7 @@ fn rehearse_run(
             part,
             rubric: rubric.clone(),
             people: people.clone(),
+            times: times.clone(),
             apart: gradebook.rubric.apart,
             sandbox: arguments.sandbox,
             is_final: kind.is_final,

@@ -35,3 +35,11 @@ impl Shard {
         Shard { number: 1 + xxhash_rust::xxh3::xxh3_64(id.as_bytes()) % total.max(1), total }
     }
 }
+
+/// Each machine's record of the class, used to check that the merge loses no submission.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct ShardRecord {
+    pub(super) shard: Shard,
+    /// The IDs of all submissions of the class, including those that other machines grade.
+    pub(super) submissions: Vec<String>,
+}

@@ -164,6 +164,44 @@ impl RunState {
         RunState { solved, removed_tests, ..RunState::default() }.save(store)
     }
 
+    /// Records the runs of several machines as the last one in `out`, so that the merged grades also
+    /// show when they are pending or stale.
+    pub(crate) fn merge(
+        machines: &[Store],
+        out: &Store,
+        solved: Option<String>,
+    ) -> Result<(), CliError> {
+        let mut merged = RunState { solved, ..RunState::default() };
+        let mut hashes = BTreeMap::new();
+        for machine in machines {
+            let state = RunState::load(machine)?;
+            merged.inputs = state.inputs.locate(machine);
+            merged.removed_tests.extend(state.removed_tests);
+            for (part, plan) in state.parts {
+                // Another machine may have seen a newer version than the one that was graded.
+                let seen = state.inputs.submissions.clone().into_iter();
+                hashes.extend(seen.filter(|(id, _)| plan.submissions.contains_key(id)));
+                merged
+                    .parts
+                    .entry(part)
+                    .or_insert(plan.clone())
+                    .submissions
+                    .extend(plan.submissions);
+            }
+        }
+        merged.inputs.submissions = hashes;
+        merged.inputs.grades = out.path.canonicalize().ok();
+
+        // The other parts stay as they are.
+        let mut old = RunState::load(out)?;
+        old.parts.retain(|part, _| !merged.parts.contains_key(part));
+        old.unfinished.retain(|part| old.parts.contains_key(part));
+        merged.parts.extend(old.parts);
+        merged.unfinished = old.unfinished;
+        merged.removed_tests.extend(old.removed_tests);
+        merged.save(out)
+    }
+
     /// Records that a part is about to be graded for these submissions, which are among the
     /// [inputs](Self::inputs).
     pub fn plan(

@@ -3,6 +3,7 @@
 mod bundle;
 mod gradebook;
 mod machines;
+mod merged_term;
 mod pages;
 pub(crate) mod platforms;
 mod versions;

@@ -182,6 +182,10 @@ fn exports_explain_unusual_grades() {
         expected.contains(&export(&row, command), text);
     }
 
+    // Classroom 50 rejects a score above the maximum.
+    row.adjustments[0].points = 8.0;
+    expected.contains(&export(&row, "classroom50"), "13 is written as 10");
+
     let mut excused = malicious_row();
     excused.member.standing.excused.insert("lab2".to_owned());
     for format in ["autolab", "classroom50", "codegrade", "gradescope"] {

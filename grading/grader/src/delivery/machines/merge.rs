@@ -5,15 +5,18 @@
 //!
 //! A large class can be split into *shards*, each graded on its own machine into its own grades
 //! folder. Besides the results, the folders hold what staff have decided, and a *ledger* of the
-//! work that has counted so far. These are merged too.
+//! work that has counted so far. These are merged too. Like a run, a merge replaces only the parts
+//! that were graded, so one folder serves the whole term.
 
-use super::{SHARD_FILE, Shard, ShardRecord};
+use super::folder::Folder;
+use super::{checks, members};
 use crate::delivery::cli::MergeArguments;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
 use crate::grades::equal_parts::EqualParts;
-use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
+use crate::grades::gradebook::{PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::ledger::Ledger;
+use crate::grades::member::SHARD_FILE;
 use crate::grades::record::Student;
 use crate::grades::released::Releases;
 use crate::grades::run_notes::RunNotes;
@@ -23,19 +26,12 @@ use crate::people::Adjustments;
 use crate::report::summary;
 use crate::report::summary::report;
 use crate::runner::kit::Kit;
-use crate::runner::seeds::{self, ImportOutcome};
+use crate::runner::{hidden, seeds};
+use crate::say::some_of;
 use labs::error::CliError;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
-
-/// The results of one submission, and the grades folder that contains them.
-struct Graded<'a> {
-    student: Student,
-    folder: &'a Store,
-}
-
-type ResultsById<'a> = BTreeMap<String, Graded<'a>>;
 
 /// Runs the command.
 ///
@@ -43,30 +39,35 @@ type ResultsById<'a> = BTreeMap<String, Graded<'a>>;
 /// Returns an error if results are missing, duplicated or inconsistent. The message says what to
 /// do.
 pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
-    let folders: Vec<Store> =
+    // Read and check everything before the first write.
+    let stores: Vec<Store> =
         arguments.folders.iter().map(|folder| Store::open(folder)).collect::<Result<_, _>>()?;
-
-    // Check everything before the first write.
-    let results = read_results(&folders)?;
-    check_complete(&folders, &results)?;
-    check_conditions(&results)?;
-    let rubric = read_common_file(&folders, RUBRIC_FILE, "rubrics")?;
-    let secret_seeds = read_common_file(&folders, seeds::FILE, "secret seeds")?;
-    let out = Store::create(&arguments.out)?;
-    check_same_class(&out, &results)?;
+    let machines: Vec<Folder> =
+        stores.iter().cloned().map(Folder::read).collect::<Result<_, _>>()?;
+    let previous = Folder::read(Store::planned(&arguments.out)?)?;
+    checks::check(&machines, &previous).map_err(CliError::usage)?;
+    let members = members::merge(&machines, &previous).map_err(CliError::usage)?;
+    warn_about_lists(&machines);
 
     // Copy the results, and the class list, rules and seeds that they are based on.
-    for graded in results.values() {
-        copy_results(graded, &out)?;
+    let out = Store::create(&arguments.out)?;
+    for machine in &machines {
+        for student in machine.students.values() {
+            copy_results(student, &machine.store, &out)?;
+        }
     }
-    out.write_json(&out.path.join(PEOPLE_FILE), &merge_members(&folders)?)?;
-    if let Some(rubric) = rubric {
+    out.write_json(&out.path.join(PEOPLE_FILE), &members)?;
+    if let Some(rubric) = machines.iter().find_map(|machine| machine.rubric.as_ref()) {
+        // The results of earlier parts may still contain secret tests that have been removed.
+        let mut rubric = rubric.clone();
+        rubric.dropped.extend(&previous.state.removed_tests - &rubric.secret);
         out.write_json(&out.path.join(RUBRIC_FILE), &rubric)?;
     }
-    if let Some(secret_seeds) = secret_seeds {
-        copy_seeds(&folders, &secret_seeds, &out)?;
-    }
-    copy_staff_records(&folders, &out)?;
+    copy_secrets(&machines, &out)?;
+    copy_staff_records(&stores, &out)?;
+    update_kept(&machines, &out)?;
+    // The folder may have been one machine's, but now it has the whole class.
+    let _ = std::fs::remove_file(out.path.join(SHARD_FILE));
 
     // Look for copies of released solutions, which some machines may not have known about.
     let has_releases = out.released()?.is_some() || Releases::load(&out)?.parts().next().is_some();
@@ -77,70 +78,65 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads the results in all folders. Fails if a run is unfinished or a submission occurs twice.
-fn read_results(folders: &[Store]) -> Result<ResultsById<'_>, CliError> {
-    let mut results = ResultsById::new();
-    for folder in folders {
-        if !RunState::load(folder)?.unfinished.is_empty() {
-            return Err(CliError::usage(format!(
-                "the run in {} has not finished. Wait for it, or start it again",
-                folder.path.display()
-            )));
-        }
-        for student in folder.students()? {
-            if let Some(other) = results.get(&student.id) {
-                return Err(CliError::usage(format!(
-                    "{} was graded in both {} and {}. Leave one of them out",
-                    student.id,
-                    other.folder.path.display(),
-                    folder.path.display()
-                )));
-            }
-            results.insert(student.id.clone(), Graded { student, folder });
+/// Warns if a list changed between the machines' runs, because one may have missed an extension.
+fn warn_about_lists(machines: &[Folder]) {
+    let Some((first, others)) = machines.split_first() else { return };
+    for (path, hash) in &first.state.inputs.lists {
+        let differs =
+            |other: &&Folder| other.state.inputs.lists.get(path).is_some_and(|own| own != hash);
+        if let Some(other) = others.iter().find(differs) {
+            note!(
+                "{first} and {other} were graded with different versions of {}. Run all machines \
+                 again with the current one",
+                path.display()
+            );
         }
     }
-    Ok(results)
 }
 
-/// Fails if `out` has results that the merge would not replace. It need not be empty, because it
-/// may contain adjustments and published grades.
-fn check_same_class(out: &Store, results: &ResultsById<'_>) -> Result<(), CliError> {
-    for student in out.students()? {
-        if !results.contains_key(&student.id) {
-            return Err(CliError::usage(format!(
-                "{} contains grades for {}, who is not in any of the input folders. Choose a \
-                 different folder with --out",
-                out.path.display(),
-                student.id
-            )));
-        }
+/// Copies a submission's results and attempts, with the files that were graded. Its other parts
+/// stay as they are.
+fn copy_results(student: &Student, folder: &Store, out: &Store) -> Result<(), CliError> {
+    let versions = folder.versions(&student.id)?;
+    let results = versions.iter().flat_map(|version| version.parts.values());
+    for hash in BTreeSet::from_iter(results.map(|result| &result.files)) {
+        out.save_files(&folder.load_files(hash)?)?;
     }
-    Ok(())
-}
 
-/// Copies a submission's results and attempts, with the files that were graded.
-fn copy_results(graded: &Graded<'_>, out: &Store) -> Result<(), CliError> {
-    let Graded { student, folder } = graded;
-    let attempts = folder.attempts(&student.id)?;
+    let mut attempts = out.attempts(&student.id)?;
+    for attempt in &mut attempts {
+        attempt.results.parts.retain(|part, _| !student.parts.contains_key(part));
+    }
+    attempts.retain(|attempt| !attempt.results.parts.is_empty());
+    attempts.extend(folder.attempts(&student.id)?);
+    attempts.sort_by_key(|attempt| attempt.submitted.time);
     out.save_attempts(&student.id, &attempts)?;
 
-    let versions = attempts.iter().map(|attempt| &attempt.results).chain([student]);
-    for part in versions.flat_map(|version| version.parts.values()) {
-        out.save_files(&folder.load_files(&part.files)?)?;
-    }
-    out.save(student)
+    let mut parts = out.student(&student.id)?.unwrap_or_default().parts;
+    parts.extend(student.parts.clone());
+    out.save(&Student { id: student.id.clone(), parts })
 }
 
-/// Copies the machines' secret seeds. Seeds that `out` has published stay published, unless they
-/// differ from these.
-fn copy_seeds(folders: &[Store], secret_seeds: &Value, out: &Store) -> Result<(), CliError> {
-    let mut paths = folders.iter().map(|folder| folder.path.join(seeds::FILE));
-    let Some(path) = paths.find(|path| path.is_file()) else { return Ok(()) };
-    let outcome = seeds::import(out, &path)?;
-    if outcome == ImportOutcome::Conflict {
-        out.write_json(&out.path.join(seeds::FILE), secret_seeds)?;
+/// Copies the secret seeds, and which tests are published. Published seeds stay published, unless
+/// the machines have graded their part with others.
+fn copy_secrets(machines: &[Folder], out: &Store) -> Result<(), CliError> {
+    let read = |store: &Store| -> Result<BTreeMap<String, Value>, CliError> {
+        Ok(store.read_json(seeds::FILE)?.unwrap_or_default())
+    };
+    let mut merged = read(out)?;
+    for Folder { store, .. } in machines {
+        let used = seeds::used(store, &[])?;
+        for (part, new) in read(store)? {
+            let old = merged.entry(part.clone()).or_insert(new.clone());
+            let differs = old["first"] != new["first"] || old["count"] != new["count"];
+            if used.contains(&part) && (differs || new["published"] == true) {
+                *old = new;
+            }
+        }
+        hidden::publish(out, &store.published_tests()?)?;
+        hidden::return_points(out, &hidden::returned(store)?)?;
     }
-    Ok(())
+    if merged.is_empty() { Ok(()) } else { out.write_json(&out.path.join(seeds::FILE), &merged) }
 }
 
 /// Copies the decisions, choices, ledgers, releases and adjustments of all folders.
@@ -151,8 +147,9 @@ fn copy_staff_records(folders: &[Store], out: &Store) -> Result<(), CliError> {
     for folder in folders {
         last_released = last_released.max(folder.released()?);
     }
-    RunState::reset(out, last_released.clone())?;
+    RunState::merge(folders, out, last_released.clone())?;
 
+    let known_adjustments = Adjustments::load(&out.path).map_err(CliError::usage)?.entries.len();
     Decisions::merge(folders, out)?;
     for folder in folders {
         Choices::copy(folder, out)?;
@@ -168,106 +165,24 @@ fn copy_staff_records(folders: &[Store], out: &Store) -> Result<(), CliError> {
             Adjustments::append(&out.path, adjustment).map_err(CliError::failed)?;
         }
     }
-    Ok(())
-}
 
-/// Fails if any machine saw a submission for which there are no results.
-fn check_complete(folders: &[Store], results: &ResultsById<'_>) -> Result<(), CliError> {
-    // Group the missing IDs by the shard that should have graded them.
-    let mut missing: BTreeMap<Shard, BTreeSet<String>> = BTreeMap::new();
-    for folder in folders {
-        let Some(ShardRecord { shard, submissions }) =
-            folder.read_json::<ShardRecord>(SHARD_FILE)?
-        else {
-            continue;
-        };
-        for id in submissions.into_iter().filter(|id| !results.contains_key(id)) {
-            let shard = Shard::for_submission(&id, shard.total);
-            missing.entry(shard).or_default().insert(id);
-        }
-    }
-
-    // Report the first machine whose submissions are missing.
-    let Some((Shard { number, total }, ids)) = missing.first_key_value() else { return Ok(()) };
-    let examples: Vec<&str> = ids.iter().take(3).map(String::as_str).collect();
-    let more_suffix = if ids.len() > examples.len() {
-        format!(" and {} more", ids.len() - examples.len())
-    } else {
-        String::new()
-    };
-    Err(CliError::usage(format!(
-        "not graded: {}{more_suffix}. Run the machine with --shard {number}/{total} again, and add \
-         its folder to this command",
-        examples.join(", ")
-    )))
-}
-
-/// Fails if two submissions were graded under different conditions or on different parts.
-fn check_conditions(results: &ResultsById<'_>) -> Result<(), CliError> {
-    let Some(Graded { student: first, folder: first_folder }) = results.values().next() else {
-        return Err(CliError::usage("these folders contain no grades"));
-    };
-    for Graded { student, folder } in results.values() {
-        let mismatch_error = |difference: String| {
-            CliError::usage(format!(
-                "{} (in {}) and {} (in {}) {difference}. Grade them again with the same settings",
-                first.id,
-                first_folder.path.display(),
-                student.id,
-                folder.path.display()
-            ))
-        };
-        if !student.parts.keys().eq(first.parts.keys()) {
-            return Err(mismatch_error("were not graded on the same parts".to_owned()));
-        }
-        for ((part, left), right) in first.parts.iter().zip(student.parts.values()) {
-            if let Some(description) = left.conditions.difference(&right.conditions) {
-                return Err(mismatch_error(format!(
-                    "were graded with different {description} in {part}"
-                )));
-            }
-        }
+    // An adjustment that staff have edited or deleted only in `out` comes back.
+    let adjustments = Adjustments::load(&out.path).map_err(CliError::usage)?.entries;
+    let added = Vec::from_iter(adjustments.iter().skip(known_adjustments).map(|entry| &entry.id));
+    if !added.is_empty() {
+        note!("added the machines' adjustments for {}", some_of(&added, "students"));
     }
     Ok(())
 }
 
-/// Returns the contents of a file, which must be the same in all folders that contain it.
-fn read_common_file(
-    folders: &[Store],
-    name: &str,
-    description: &str,
-) -> Result<Option<Value>, CliError> {
-    let mut common: Option<(Value, &Store)> = None;
-    for folder in folders {
-        let Some(value) = folder.read_json::<Value>(name)? else { continue };
-        match &common {
-            Some((other, first_folder)) if *other != value => {
-                return Err(CliError::usage(format!(
-                    "{} and {} have different {description}. Grade them again with the same \
-                     settings",
-                    first_folder.path.display(),
-                    folder.path.display()
-                )));
-            }
-            _ => common = Some((value, folder)),
+/// Copies the machines' new results for kept work, which only their ledgers have.
+fn update_kept(machines: &[Folder], out: &Store) -> Result<(), CliError> {
+    for row in machines.iter().flat_map(|machine| &machine.rows) {
+        for (part, _) in row.kept.iter().filter(|(_, kept)| !kept.is_stale) {
+            let entry = &row.entries[part];
+            let parts = [(part.clone(), entry.result.clone())].into();
+            Ledger::replace_results(out, &Student { id: entry.submission.clone(), parts })?;
         }
     }
-    Ok(common.map(|(value, _)| value))
-}
-
-/// Returns all members of the class. A student who submitted after one machine started is known
-/// only to machines that started later.
-fn merge_members(folders: &[Store]) -> Result<Vec<Member>, CliError> {
-    let mut members: Vec<Member> = Vec::new();
-    for folder in folders {
-        let folder_members: Vec<Member> = folder.read_json(PEOPLE_FILE)?.unwrap_or_default();
-        for member in folder_members {
-            match members.iter_mut().find(|existing| existing.id == member.id) {
-                Some(existing) if existing.submission.is_none() => *existing = member,
-                Some(_) => {}
-                None => members.push(member),
-            }
-        }
-    }
-    Ok(members)
+    Ok(())
 }

@@ -4,12 +4,15 @@
 //! submissions do not move others to a different machine, and each machine can be started
 //! independently, for example by a scheduler or CI system.
 
+mod checks;
+mod folder;
+mod members;
 mod merge;
 
 pub use merge::merge;
 
 use crate::delivery::cli::{MachinesArguments, SeedsArguments};
-use crate::delivery::shard::Shard;
+use crate::delivery::shard::{Shard, ShardRecord};
 use crate::grades::member::SHARD_FILE;
 use crate::grades::store::Store;
 use crate::intake::Submission;
@@ -17,16 +20,7 @@ use crate::runner::kit::Kit;
 use crate::runner::seeds::{self, ImportOutcome, SeedsByPart};
 use anyhow::Context;
 use labs::error::CliError;
-use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
-
-/// Each machine's record of the class, used to check that the merge loses no submission.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct ShardRecord {
-    shard: Shard,
-    /// The IDs of all submissions of the class, including those that other machines grade.
-    submissions: Vec<String>,
-}
 
 /// Copies the secret seeds that all machines share to this grades folder.
 ///

@@ -175,10 +175,11 @@ pub(super) fn classroom50(
 
     // Round down. Ceilings, penalties and adjustments can produce fractions that are not in the
     // rubric.
-    let score = total.points.floor().max(0.0);
+    let score = total.points.min(round(total.max)).floor().max(0.0);
     if score != total.points {
         note!(
-            "Classroom 50 accepts only whole points from zero up, so {} is written as {score}",
+            "Classroom 50 accepts only whole points from zero to the maximum, so {} is written as \
+             {score}",
             format_points(total.points)
         );
     }

@@ -1,0 +1,57 @@
+//! What a merge reads from a grades folder before it writes anything.
+
+use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
+use crate::grades::record::{PartResult, Student};
+use crate::grades::run_state::RunState;
+use crate::grades::store::Store;
+use crate::people::Rubric;
+use labs::error::CliError;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// A machine's grades folder, or the one for the merged grades. It is displayed as its path.
+pub(super) struct Folder {
+    pub(super) store: Store,
+    /// The results, by submission.
+    pub(super) students: BTreeMap<String, Student>,
+    pub(super) members: Vec<Member>,
+    pub(super) rubric: Option<Rubric>,
+    pub(super) state: RunState,
+    pub(super) rows: Vec<Row>,
+}
+
+impl Folder {
+    /// Reads a folder. One that does not exist is empty.
+    pub(super) fn read(store: Store) -> Result<Folder, CliError> {
+        let students = store.students()?.into_iter();
+        Ok(Folder {
+            students: students.map(|student| (student.id.clone(), student)).collect(),
+            members: store.read_json(PEOPLE_FILE)?.unwrap_or_default(),
+            rubric: store.read_json(RUBRIC_FILE)?,
+            state: RunState::load(&store)?,
+            rows: Gradebook::load(&store)?.rows,
+            store,
+        })
+    }
+
+    /// Returns the parts that have results.
+    pub(super) fn parts(&self) -> BTreeSet<&String> {
+        self.students.values().flat_map(|student| student.parts.keys()).collect()
+    }
+
+    /// Returns the results of a member's submission for a part, if they are in this folder.
+    pub(super) fn result(&self, member: &Member, part: &str) -> Option<&PartResult> {
+        self.students.get(member.submission_for(part)?)?.parts.get(part)
+    }
+}
+
+impl fmt::Display for Folder {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}", self.store.path.display())
+    }
+}
+
+/// Returns the parts that any of these folders has results for.
+pub(super) fn graded_parts(folders: &[Folder]) -> BTreeSet<&String> {
+    folders.iter().flat_map(Folder::parts).collect()
+}

@@ -1,0 +1,125 @@
+//! Merges the machines' records of the students.
+//!
+//! Every machine records the whole class, but machines can run at different times. For each part,
+//! the submission and its time therefore come from the folder that has its results.
+
+use super::folder::{Folder, graded_parts};
+use crate::grades::gradebook::Member;
+use anyhow::bail;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What one folder says about a student.
+#[derive(Clone, Copy)]
+struct Record<'a> {
+    folder: &'a Folder,
+    member: &'a Member,
+}
+
+/// Returns all members of the class. For the parts that the machines have not graded, they keep
+/// what `out` has recorded.
+pub(super) fn merge(machines: &[Folder], out: &Folder) -> anyhow::Result<Vec<Member>> {
+    let new_parts = graded_parts(machines);
+    let old_parts = &out.parts() - &new_parts;
+    let students = records_by_student(machines);
+    let ids: BTreeSet<&String> = students.iter().map(|records| &records[0].member.id).collect();
+    let mut former = Vec::from_iter(out.members.iter().filter(|old| old.submission.is_some()));
+
+    let mut members = Vec::new();
+    for records in &students {
+        // A student who submitted after one machine started is known only to later ones.
+        let mut candidates = records.iter().map(|record| record.member);
+        let submitted = candidates.find(|member| member.submission.is_some());
+        let mut member = submitted.unwrap_or(records[0].member).clone();
+
+        // A class list can have given the student a new ID since the last merge.
+        let position = former.iter().position(|old| old.id == member.id).or_else(|| {
+            former
+                .iter()
+                .position(|old| !ids.contains(&old.id) && old.submission == member.submission)
+        });
+        let old = position.map(|position| former.remove(position));
+        let old = old.filter(|_| !old_parts.is_empty());
+        if member.submission.is_none() {
+            member.submission = old.and_then(|old| old.submission.clone());
+        }
+
+        for part in &new_parts {
+            if let Some(source) = find_source(records, part)? {
+                copy_part(source, &mut member, part);
+            } else if records.iter().any(|record| record.folder.result(&member, part).is_some()) {
+                member.assign(part, None);
+            }
+        }
+        for part in &old_parts {
+            match old.filter(|old| out.result(old, part).is_some()) {
+                Some(old) => copy_part(old, &mut member, part),
+                None => member.assign(part, None),
+            }
+        }
+        members.push(member);
+    }
+
+    // Without a class list, the machines do not know the students who have skipped this lab.
+    former.retain(|old| {
+        old_parts.iter().any(|part| out.result(old, part).is_some())
+            && members.iter().all(|new| new.submission != old.submission)
+    });
+    members.extend(former.into_iter().cloned());
+    Ok(members)
+}
+
+/// Groups the records by student, in the order of the class list.
+fn records_by_student(machines: &[Folder]) -> Vec<Vec<Record<'_>>> {
+    let mut students: Vec<Vec<Record<'_>>> = Vec::new();
+    for folder in machines {
+        for member in &folder.members {
+            // One folder has an ID twice if a submission that counts for nobody has a student's.
+            let known = students.iter_mut().find(|records| {
+                records[0].member.id == member.id
+                    && records.iter().all(|record| !std::ptr::eq(record.folder, folder))
+            });
+            match known {
+                Some(records) => records.push(Record { folder, member }),
+                None => students.push(vec![Record { folder, member }]),
+            }
+        }
+    }
+    students
+}
+
+/// Returns the record of the machine that has graded a student's work for a part, if any has.
+fn find_source<'a>(records: &[Record<'a>], part: &str) -> anyhow::Result<Option<&'a Member>> {
+    let mut sources = records.to_vec();
+    sources.retain(|record| record.folder.result(record.member, part).is_some());
+
+    // Only the machine of a student's former team knows that its work still counts.
+    if let Some(record) = sources.iter().find(|record| record.member.earlier.contains_key(part)) {
+        return Ok(Some(record.member));
+    }
+    if let [first, second, ..] = sources[..] {
+        bail!(
+            "{} and {} count different submissions for {part} of {}. Run both again with the same \
+             submissions and class list",
+            first.folder,
+            second.folder,
+            first.member.display_name()
+        );
+    }
+    Ok(sources.first().map(|record| record.member))
+}
+
+/// Copies which submission counts for a part, when it was handed in, and its flags.
+fn copy_part(source: &Member, member: &mut Member, part: &str) {
+    fn copy<T: Clone>(from: &BTreeMap<String, T>, to: &mut BTreeMap<String, T>, part: &str) {
+        match from.get(part) {
+            Some(value) => to.insert(part.to_owned(), value.clone()),
+            None => to.remove(part),
+        };
+    }
+    member.assign(part, source.submission_for(part));
+    member.replaced.extend(source.replaced.clone());
+    copy(&source.late, &mut member.late, part);
+    copy(&source.due, &mut member.due, part);
+    copy(&source.timing, &mut member.timing, part);
+    copy(&source.flags, &mut member.flags, part);
+}
