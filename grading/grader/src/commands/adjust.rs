@@ -7,11 +7,12 @@ use crate::grades::record::{Points, format_points, lab};
 use crate::grades::store::Store;
 use crate::people::{self, Adjustment, Adjustments, AppendOutcome, Mark, TOTAL};
 use crate::report::summary;
-use crate::runner::kit::Kit;
 use crate::say::some_of;
 use crate::text::single_line;
 use labs::error::CliError;
 use labs::points::count_points;
+use labs::student_files::StudentFiles;
+use labs::targets::Workspace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
@@ -190,7 +191,7 @@ fn import_error(file: &Path, problems: &[String]) -> CliError {
 /// Returns the names for which points can be given, apart from the total: all parts and their labs.
 fn parts_and_labs() -> Result<Vec<String>, CliError> {
     let mut names = BTreeSet::new();
-    for part in Kit::discover()?.student_files.parts {
+    for part in StudentFiles::load(&Workspace::current()?.root).map_err(CliError::failed)?.parts {
         names.insert(lab(&part.lab).to_owned());
         names.insert(part.lab);
     }
