@@ -178,3 +178,21 @@ fn no_change_hides_another() {
     assert!(diff::changes(&before, &after).has_dropped);
     assert!(diff::changes_since(&before, &after).contains("not in the class → 12.5"));
 }
+
+#[test]
+fn the_class_page_counts_a_team_once_whatever_its_members_did_before() {
+    let [ana, bo] = [("ana", Passed), ("bo", Failed)].map(|(id, status)| {
+        let part = lab2a(&mut student(id, [status; 2], "x")).clone();
+        Student { id: id.to_owned(), parts: [("lab1".to_owned(), part)].into() }
+    });
+    let (folder, store) =
+        store(&[ana, bo, student("team", [Passed; 2], ""), student("cy", [Failed; 2], "x")]);
+    let members = ["ana", "bo"].map(|id| Member {
+        earlier: [("lab1".to_owned(), id.to_owned())].into(),
+        ..member(id, "team")
+    });
+    save_members(&store, &members);
+    write_grades(&store);
+    let page = read_text(&folder, "class.html");
+    assert!(page.contains("lab1: median 6.25") && page.contains("lab2: median 6.25"), "{page}");
+}

@@ -7,6 +7,7 @@ use crate::grades::record::{Points, format_points, lab};
 use crate::grades::store::Store;
 use crate::people::{self, Adjustment, Adjustments, AppendOutcome, Mark, TOTAL};
 use crate::report::summary;
+use crate::runner::kit::Kit;
 use crate::say::some_of;
 use crate::text::single_line;
 use labs::error::CliError;
@@ -190,8 +191,14 @@ fn import_error(file: &Path, problems: &[String]) -> CliError {
 
 /// Returns the names for which points can be given, apart from the total: all parts and their labs.
 fn parts_and_labs() -> Result<Vec<String>, CliError> {
+    // Loading the whole kit takes seconds. A bundle needs it, because its list is elsewhere.
+    let student_files = match StudentFiles::load(&Workspace::current()?.root) {
+        Ok(student_files) => student_files,
+        Err(_) => Kit::discover()?.student_files,
+    };
+
     let mut names = BTreeSet::new();
-    for part in StudentFiles::load(&Workspace::current()?.root).map_err(CliError::failed)?.parts {
+    for part in student_files.parts {
         names.insert(lab(&part.lab).to_owned());
         names.insert(part.lab);
     }

@@ -33,12 +33,15 @@ impl Gradebook {
         is_selected: impl Fn(&Row) -> bool,
         sentence: impl Fn(&str) -> String,
     ) -> Option<String> {
-        let rows = self.rows.iter().filter(|row| is_selected(row));
-        let names: Vec<String> = rows.map(|row| single_line(&row.member.display_name())).collect();
+        let rows = Vec::from_iter(self.rows.iter().filter(|row| is_selected(row)));
+        let names: Vec<String> =
+            rows.iter().map(|row| single_line(&row.member.display_name())).collect();
         if names.is_empty() {
             return None;
         }
-        Some(with_all(sentence(&some_of(&names, "students")), &names))
+        let ids: Vec<String> = rows.iter().map(|row| single_line(&row.member.id)).collect();
+        let shown = if names.len() > MAX_NAMES { &ids } else { &names };
+        Some(with_all(sentence(&some_of(shown, "students")), &names))
     }
 
     /// Returns notes about why the grades are incomplete or stale, and for whom.

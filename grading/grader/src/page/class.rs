@@ -3,7 +3,7 @@
 
 use super::{caveats, page};
 use crate::grades::gradebook::Gradebook;
-use crate::grades::record::{Status, Student, TestResult, format_points, labs};
+use crate::grades::record::{Status, Student, TestResult, format_points, lab, labs};
 use crate::html::Html;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,15 +17,8 @@ const MAX_BAR_HEIGHT: usize = 80;
 
 /// Returns the page.
 pub fn class(gradebook: &Gradebook) -> String {
-    // A group's submission is counted only once.
-    let mut students: Vec<&Student> = gradebook
-        .rows
-        .iter()
-        .map(|row| &row.student)
-        .filter(|student| !student.parts.is_empty())
-        .collect();
-    students.sort_by_key(|student| &student.id);
-    students.dedup_by_key(|student| &student.id);
+    let submissions = submissions(gradebook);
+    let students = Vec::from_iter(submissions.values());
     let students = &students[..];
 
     let mut body = html!("<h1>Class overview: {} submissions</h1>\n", students.len());
@@ -40,6 +33,23 @@ pub fn class(gradebook: &Gradebook) -> String {
     body += common_failures(students);
     body += pass_counts(students);
     page("Class grades", body)
+}
+
+/// Returns the results that count, by submission, so that a team is counted once even if teams
+/// change between labs. A lab whose parts come from several submissions stays together.
+fn submissions(gradebook: &Gradebook) -> BTreeMap<String, Student> {
+    let mut submissions: BTreeMap<String, Student> = BTreeMap::new();
+    for row in &gradebook.rows {
+        for (name, part) in &row.student.parts {
+            let same_lab = row.student.parts.keys().filter(|other| lab(other) == lab(name));
+            let ids = same_lab.filter_map(|other| row.member.submission_for(other).cloned());
+            let id = Vec::from_iter(ids.collect::<BTreeSet<_>>()).join("/");
+            let submission = submissions.entry(id.clone()).or_default();
+            submission.id = id;
+            submission.parts.entry(name.clone()).or_insert_with(|| part.clone());
+        }
+    }
+    submissions
 }
 
 /// Returns a histogram of the points for a lab.
