@@ -3,6 +3,7 @@
 use crate::grades::{read_text, store, student};
 use crate::support::{load_grades, member, run_grade, save_members, write_file};
 use grader::grades::gradebook::Member;
+use grader::grades::lookup;
 use grader::grades::record::Status;
 use grader::grades::store::Store;
 use tempfile::TempDir;
@@ -59,6 +60,16 @@ fn only_the_named_students_get_points() {
         let (_, output) = adjust(&store, &[name, part, "+1"]);
         assert_eq!(totals(&store), expected, "{name} {part}: {output}");
     }
+}
+
+#[test]
+fn a_decision_about_a_team_is_for_its_members_in_that_lab() {
+    let (_folder, store) = class();
+    let parts = ["lab1", "lab2a"].map(str::to_owned);
+    let first_id = |parts| Some(lookup::rows_in(&store, "A", parts).ok()?.remove(0).member.id);
+    assert_eq!(first_id(&parts[..1]).as_deref(), Some("02"));
+    assert_eq!(first_id(&parts[1..]).as_deref(), Some("01"));
+    assert_eq!(first_id(&parts[..]), None);
 }
 
 #[test]

@@ -32,8 +32,9 @@ use std::process::ExitCode;
 /// Returns an error if the student, the part or the commit is unknown, or the time is invalid.
 pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let row = lookup::row(&store, &arguments.student)?;
     let prefix = arguments.part.to_lowercase();
+    let parts = std::slice::from_ref(&prefix);
+    let row = lookup::rows_in(&store, &arguments.student, parts)?.swap_remove(0);
     let students = assigned_results(&store, &row, &prefix)?;
 
     let before = summary::load_previous(&store)?;

@@ -33,7 +33,7 @@ use std::process::ExitCode;
 pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let rows = match &arguments.student {
-        Some(name) => lookup::rows(&store, name)?,
+        Some(name) => lookup::rows_in(&store, name, &arguments.part)?,
         None => Gradebook::load(&store)?.rows,
     };
     let before = summary::load_previous(&store)?;

@@ -25,8 +25,26 @@ pub fn row(store: &Store, name: &str) -> Result<Row, CliError> {
 /// # Errors
 /// Returns an error if nobody matches, or if several people do. The message lists the candidates.
 pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
+    rows_in(store, name, &[])
+}
+
+/// Like [`rows`], but a team has the members that it had in these labs or parts.
+///
+/// # Errors
+/// Also returns an error if its members differ between them.
+pub fn rows_in(store: &Store, name: &str, parts: &[String]) -> Result<Vec<Row>, CliError> {
     let gradebook = Gradebook::load(store)?;
-    let positions = Lookup::new(store, &gradebook)?.find(name, None)?;
+    let lookup = Lookup::new(store, &gradebook)?;
+    let positions = lookup.find(name, parts.first().map(String::as_str))?;
+    for part in parts.iter().skip(1) {
+        if lookup.find(name, Some(part))? != positions {
+            return Err(CliError::usage(format!(
+                "`{name}` is ambiguous: it has other members in {part} than in {}. Specify one \
+                 part at a time",
+                parts[0]
+            )));
+        }
+    }
     Ok(positions.into_iter().map(|position| gradebook.rows[position].clone()).collect())
 }
 
