@@ -9,11 +9,10 @@
 //! - `sandbox` isolates compilers and students' programs, and `runner` builds and tests versions
 //! - `page` renders grades as web pages, and `report` writes them to the grades folder
 //! - `delivery` exports the grades and the grader to course platforms
+//! - `planted_bugs` has the bugs of the example class, and `selftest` grades hostile submissions
 //! - `cli` parses the command line
-//! - `planted_bugs` has the bugs of the example class
 //! - `commands` executes the commands that grade a class
 //! - `interview` and `exam` ask students about their own code
-//! - `selftest` grades hostile submissions
 //!
 //! Invariants: in a final run, and always in labs 2 and 4, the process that judges a submission
 //! contains no student code. Code that could access the results is held for review. If the kit or

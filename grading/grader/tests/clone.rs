@@ -203,7 +203,7 @@ pub(crate) fn urls_are_only_text() {
     let entries = std::fs::read_dir(course.path().join("class")).expect("it is readable");
     let mut names: Vec<_> = entries.flatten().map(|entry| entry.file_name()).collect();
     names.sort();
-    assert_eq!(names, ["_.._ana", "class.csv"]);
+    assert_eq!(names, [".fetches", "_.._ana", "class.csv"]);
 
     course.add("class/class.csv", b"id\nana\n");
     assert!(clone(&course, &[], 2).contains("names no repositories"));

@@ -204,3 +204,16 @@ fn release_names_the_students_who_still_have_time() {
     let output = grade(&store, "release lab2b");
     assert!(output.contains("time for lab2b: it is due on 2090-01-01 12:00"), "{output}");
 }
+
+#[test]
+fn choosing_a_commit_does_not_accept_a_match() {
+    use grader::grades::choices::{Choice, Choices, ChosenVersion};
+    for (code, expected) in [(solution(), 0.0), (CODE.to_vec(), 12.5)] {
+        let (_folder, store) = after_release();
+        hand_in(&store, &code);
+        let files = lab2a(&mut version(&store, &code, [Passed; 2])).files.clone();
+        let chosen = ChosenVersion { submitted: at_hour(-5), files, notes: Vec::new() };
+        Choices::add(&store, "ana", "lab2a", Choice::Version(chosen)).expect("it is writable");
+        assert_eq!(finish_run(&store).0, expected);
+    }
+}

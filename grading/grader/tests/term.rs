@@ -283,3 +283,34 @@ fn pages_show_the_true_median_and_a_compile_error_once() {
         assert_eq!(read_text(&folder, "reports/s0.html").matches("E0382").count(), 1);
     }
 }
+
+#[test]
+fn damaged_files_are_not_graded_again() {
+    let (_folder, store) = store(&[]);
+    let folder = store.path.join("taken").join(save_graded(&store, "ana", CODE));
+    for stray in [folder.join(".DS_Store"), store.path.join("students/._ana.json")] {
+        std::fs::write(stray, "x").expect("the folder is writable");
+    }
+    let students = store.students().expect("they are readable");
+    let can_regrade = || grader::commands::regrade::Regrade::load(&store, &students).is_ok();
+    assert!(can_regrade());
+
+    std::fs::write(folder.join(ELECTION), "").expect("the folder is writable");
+    assert!(!can_regrade());
+    std::fs::remove_file(folder.join(ELECTION)).expect("the file exists");
+    assert!(!can_regrade());
+}
+
+#[test]
+fn zero_points_apply_only_to_the_tests_that_staff_have_seen() {
+    use grader::grades::record::Status::NotGraded;
+    let (_folder, store) = store(&[student("ana", [Passed, NotGraded], "x")]);
+    grade(&store, &["settle", "ana", "zero"]);
+    assert_eq!(totals(&store), ["10"]);
+    for statuses in [[NotGraded, Passed], [NotGraded; 2]] {
+        store.save(&student("ana", statuses, "x")).expect("the folder is writable");
+        assert_eq!(load_grades(&store).rows[0].points("").ungraded, 10.0);
+    }
+    grade(&store, &["settle", "ana", "zero"]);
+    assert_eq!(totals(&store), ["0"]);
+}

@@ -157,8 +157,18 @@ impl Decisions {
         store: &Store,
         new: impl IntoIterator<Item = Decision>,
     ) -> Result<(), CliError> {
-        let mut decisions = Decisions::load(store)?.0;
-        decisions.extend(new);
-        store.write_json(&store.path.join(FILE), &decisions)
+        let mut decisions = Decisions::load(store)?;
+        for mut decision in new {
+            // The tests that an earlier decision has covered no longer appear as ungraded.
+            let Decision { submission, part, files, notes, tests, .. } = &mut decision;
+            if let (Some(part), Some(tests)) = (part, tests)
+                && let Some(earlier) = decisions.latest_for(submission, part, files, notes)
+                && earlier.verdict == Verdict::Zero
+            {
+                tests.extend(earlier.tests.iter().flatten().cloned());
+            }
+            decisions.0.push(decision);
+        }
+        store.write_json(&store.path.join(FILE), &decisions.0)
     }
 }

@@ -35,13 +35,15 @@ struct RecordedPart {
 }
 
 /// Returns the row with the recorded work in place of anything that would lower a part's points.
+/// `submissions` has the newest results of the whole class.
 pub(super) fn apply(
     current: Row,
+    submissions: &BTreeMap<String, Student>,
     state: &RunState,
     decisions: &Decisions,
     releases: &Releases,
 ) -> Row {
-    let alternatives = Alternatives::new(&current, state, decisions);
+    let alternatives = Alternatives::new(&current, submissions, state, decisions);
 
     // Keeping every part gives the lowest acceptable points. Usually the current grade has those.
     let mut kept: BTreeSet<&String> = alternatives.recorded.keys().copied().collect();
@@ -68,7 +70,12 @@ pub(super) fn apply(
 }
 
 impl<'a> Alternatives<'a> {
-    fn new(current: &'a Row, state: &RunState, decisions: &Decisions) -> Alternatives<'a> {
+    fn new(
+        current: &'a Row,
+        submissions: &BTreeMap<String, Student>,
+        state: &RunState,
+        decisions: &Decisions,
+    ) -> Alternatives<'a> {
         let mut recorded = BTreeMap::new();
         for (part, entry) in &current.entries {
             let Member { unsubmitted, standing, .. } = &current.member;
@@ -76,7 +83,11 @@ impl<'a> Alternatives<'a> {
             let newest = current.student.parts.get(part);
             let conditions = match newest {
                 Some(newest) if !run_state::is_pending(newest) => &newest.conditions,
-                None if is_unassigned => state.conditions(part).unwrap_or(&entry.result.conditions),
+                None if is_unassigned => {
+                    let former =
+                        submissions.get(&entry.submission).and_then(|work| work.parts.get(part));
+                    &former.unwrap_or(&entry.result).conditions
+                }
                 _ => continue,
             };
 

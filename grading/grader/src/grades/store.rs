@@ -4,6 +4,7 @@
 //! students/alice.json    all results of one student
 //! attempts/alice.json    the results of versions that may count instead, because they were handed in earlier
 //! taken/HASH/            the student files of one submission, as they were graded
+//! fetches/alice.json     when a repository was fetched, and which commits it had
 //! ledger.json            the work that counts for each student and part
 //! fingerprints.json      what each version has in each part, to find equal code
 //! released.json          when solutions were released, and which versions match them
@@ -134,8 +135,10 @@ impl Store {
         let file: StudentFile =
             serde_json::from_slice(&bytes).map_err(|error| read_error(error.to_string()))?;
         if file.format != FORMAT_VERSION {
-            return Err(read_error(format!(
-                "its format version is {}, but this kit reads version {FORMAT_VERSION}",
+            return Err(CliError::failed(format!(
+                "cannot read {}: its format version is {}, but this kit reads version \
+                 {FORMAT_VERSION}. Use the kit that wrote it",
+                path.display(),
                 file.format
             )));
         }
@@ -158,6 +161,8 @@ impl Store {
         let names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
         let mut ids: Vec<String> =
             names.filter_map(|name| name.strip_suffix(".json").map(str::to_owned)).collect();
+        // macOS adds such files to archives and foreign disks.
+        ids.retain(|id| !id.starts_with("._"));
         ids.sort();
         ids.iter().filter_map(|id| self.student(id).transpose()).collect()
     }
@@ -183,6 +188,20 @@ impl Store {
         let folder = self.path.join("taken").join(hash);
         let paths = files::paths_below(&folder)?;
         files::read(&folder, paths).map_err(CliError::failed)
+    }
+
+    /// Like [`Store::load_files`], for grading them again. A lost file would count as a stub.
+    pub(crate) fn load_intact_files(&self, hash: &str) -> Result<Files, CliError> {
+        let mut files = self.load_files(hash)?;
+        files.retain(|path, _| !path.split('/').any(|name| name.starts_with('.')));
+        if self::hash(&files) == hash {
+            return Ok(files);
+        }
+        Err(CliError::failed(format!(
+            "cannot grade {} again: its files have changed or are missing. Restore the folder from \
+             a backup, or from git without converting line endings",
+            self.path.join("taken").join(hash).display()
+        )))
     }
 
     /// Stores the student files of a submission for later use. Returns their hash.

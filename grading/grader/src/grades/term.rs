@@ -135,8 +135,11 @@ impl Term {
         let rubric = self.rubric.clone();
         let blank = Row { member: member.clone(), adjustments, entries, rubric, ..Row::default() };
 
-        let usual = self.usual_grade(&blank, &self.versions, Dates::Checked);
-        let mut row = keep::apply(usual, &self.state, &self.decisions, &self.releases);
+        let with_ledger = |dates| {
+            let usual = self.usual_grade(&blank, &self.versions, dates);
+            keep::apply(usual, &self.versions.newest, &self.state, &self.decisions, &self.releases)
+        };
+        let mut row = with_ledger(Dates::Checked);
 
         // Tell staff what the points would be if they accepted what is in doubt.
         if let Some(versions) = with_copies {
@@ -144,8 +147,7 @@ impl Term {
         }
         let mut attempts = member.submissions().flat_map(|id| self.versions.attempts_of(id));
         if attempts.any(|attempt| attempt.missing_at.is_some()) {
-            let as_dated = self.usual_grade(&blank, &self.versions, Dates::Believed);
-            let as_dated = keep::apply(as_dated, &self.state, &self.decisions, &self.releases);
+            let as_dated = with_ledger(Dates::Believed);
             backdated::add_flags(&mut row, &as_dated, &self.versions.attempts, &self.choices);
         }
         row.after_release = self.releases.later_parts(&row);

@@ -68,7 +68,7 @@ impl SubmittedFiles {
         id: &str,
         result: &PartResult,
     ) -> Result<SubmittedFiles, CliError> {
-        let files = store.load_files(&result.files)?;
+        let files = store.load_intact_files(&result.files)?;
         let notes = result.notes.clone();
         // If a submission was held because a file could not be read, its notes contain the reason.
         // The stored copy still lacks that file.
@@ -90,7 +90,7 @@ impl SubmittedFiles {
         id: &str,
         version: &ChosenVersion,
     ) -> Result<SubmittedFiles, CliError> {
-        let files = store.load_files(&version.files)?;
+        let files = store.load_intact_files(&version.files)?;
         Ok(SubmittedFiles {
             id: id.to_owned(),
             files,
