@@ -96,3 +96,9 @@ fn every_output_adds_up_to_the_total_and_explains_it() {
         assert!(page.contains(explanation) && page.contains(">-1</td>"), "{page}");
     }
 }
+
+#[test]
+fn projects_do_not_share_a_lab() {
+    let labs = ["gossip", "two-phase-commit", "lab2b", "lab5"].map(labs::points::lab);
+    assert_eq!(labs, ["gossip", "two-phase-commit", "lab2", "lab5"]);
+}

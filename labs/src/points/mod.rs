@@ -236,9 +236,11 @@ impl Points {
     }
 }
 
-/// Returns the lab to which a part belongs: `lab2` for `lab2b`.
+/// Returns the lab to which a part belongs: `lab2` for `lab2b`. A part without a number, such as
+/// the project `gossip`, is a lab by itself.
 pub fn lab(part: &str) -> &str {
-    part.trim_end_matches(|last: char| last.is_ascii_lowercase())
+    let lab = part.trim_end_matches(|last: char| last.is_ascii_lowercase());
+    if lab.ends_with(|last: char| last.is_ascii_digit()) { lab } else { part }
 }
 
 /// Formats points without trailing zeros.
