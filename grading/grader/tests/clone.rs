@@ -109,7 +109,8 @@ pub(crate) fn teams_are_those_of_a_run() {
         ["class", "server/{group}"].map(|name| course.path().join(name).display().to_string());
     for (rules, list) in [
         ("", "id,group\nana,team1\nbob,Team1\n"),
-        ("teams = 'team'", "id,groups\nana,\"Monday, team1\"\nbob,\"Friday, team1\"\n"),
+        // A mistake in an extension must not delay the clones.
+        ("teams = 'team'", "id,groups,extra days\nana,\"Mon, team1\",ask\nbob,\"Fri, team1\",2\n"),
     ] {
         course.add("class/rubric.toml", rules.as_bytes());
         course.add("class/class.csv", list.as_bytes());

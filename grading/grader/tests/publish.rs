@@ -83,6 +83,25 @@ fn final_points_are_returned_without_the_secret_tests() {
 }
 
 #[test]
+fn kept_tests_stay_secret_under_new_names_and_are_not_one_problem() {
+    let (folder, store) = final_grades(&Rubric::default());
+    let mut ana = store.students().expect("it is readable").remove(0);
+    for (command, name) in [("publish --keep-secret", "vote"), ("publish", "voter")] {
+        let secret = BTreeSet::from([1, 2].map(|number| format!("lab2a_{name}_{number}")));
+        for (result, test) in lab2a(&mut ana).results.iter_mut().zip(&secret) {
+            result.test.clone_from(test);
+            result.status = Failed;
+        }
+        store.save(&ana).expect("the folder is writable");
+        save_rubric(&store, &Rubric { hidden: secret.clone(), secret, ..Rubric::default() });
+
+        assert!(grade(&folder, command).contains("only the points"));
+    }
+    let page = read_text(&folder, "reports/ana.html");
+    assert!(!page.contains("vote") && !page.contains("Problem 1"), "{page}");
+}
+
+#[test]
 fn those_who_still_have_time_are_named() {
     let everyone: String = (0..600).map(|number| format!("s{number},9\n")).collect();
     let short = Rubric { last_day: Some(starter::course::LastDay::After(1)), ..past_due() };

@@ -137,6 +137,21 @@ fn settling_all_leaves_earlier_decisions_alone() {
     assert!(read_text(&folder, "reports/ana.html").contains("reconsidered"));
 }
 
+#[test]
+fn settling_all_held_submissions_does_not_decide_on_copies() {
+    let mut bob = student("bob", [Passed; 2], "");
+    lab2a(&mut bob).files = "copy".to_owned();
+    let (folder, store) = store(&[student("ana", [NotGraded; 2], "held"), bob]);
+    write_file(
+        store.path.join("released.json"),
+        r#"{"lab2a": {"time": "2020-01-01T00:00:00Z", "matches": {"copy": true}, "verdicts": {}}}"#,
+    );
+    for is_open in [true, false] {
+        let output = grade(&folder, "settle --all zero --grades .", 0);
+        assert_eq!(output.contains("bob needs a decision"), is_open, "{output}");
+    }
+}
+
 /// Returns grades in which Ana has worked with Bob in lab2a, and alone in lab2b.
 fn former_team(status: Status) -> (tempfile::TempDir, Store) {
     let (folder, store) = store(&["ana", "bob"].map(|id| {

@@ -188,7 +188,10 @@ fn approved_submissions_are_graded() {
     let (folder, store) = store(std::slice::from_ref(&alice));
     let arguments = settle_arguments(&folder, &["alice", "grade"]);
     assert_eq!(arguments.verdict, Verdict::Grade);
-    assert_eq!(settle::record_decision(&store, &alice, &arguments), Ok(vec!["lab2a".to_owned()]));
+    assert_eq!(
+        settle::record_decision(&store, std::slice::from_ref(&alice), &arguments),
+        Ok(vec!["lab2a".to_owned()])
+    );
     let decisions = Decisions::load(&store).expect("the data is readable");
     let parts = ["lab2a", "lab2b"].map(str::to_owned);
     let approved_parts = |id, files, notes: &[String]| {
@@ -206,7 +209,8 @@ fn approved_submissions_are_graded() {
     // are compared.
     let mut reviewed = alice.clone();
     lab2a(&mut reviewed).files = "some".to_owned();
-    settle::record_decision(&store, &reviewed, &arguments).expect("the folder is writable");
+    settle::record_decision(&store, std::slice::from_ref(&reviewed), &arguments)
+        .expect("the folder is writable");
     let decisions = Decisions::load(&store).expect("the data is readable");
     let reworded_reasons = ["`b.zip` cannot be read completely".to_owned()];
     assert!(

@@ -15,7 +15,7 @@ use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::ledger::Ledger;
 use crate::grades::lock::Lock;
-use crate::grades::lookup;
+use crate::grades::lookup::Lookup;
 use crate::grades::record::Student;
 use crate::grades::released::Releases;
 use crate::grades::run_notes::RunNotes;
@@ -83,8 +83,8 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 /// Grades a class with this kit.
 pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let run = Run::plan(kit, arguments)?;
-    run.print_notes();
-    run.note_missing_inputs();
+    let notes = run.notes();
+    run.print_notes(&notes);
     if arguments.dry_run {
         // By this point, every check that could abort a real run has passed.
         dry_run::print(
@@ -96,7 +96,7 @@ pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliE
             &Choices::load(&run.store)?,
         );
     } else {
-        run.execute()?;
+        run.execute(notes)?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -202,7 +202,8 @@ impl Run<'_> {
 
     /// Returns the notes on how the inputs were interpreted, those about the whole class first.
     fn notes(&self) -> Vec<String> {
-        let mut notes = self.rubric.notes.clone();
+        let mut notes = self.missing_inputs();
+        notes.extend(self.rubric.notes.clone());
         if let Some(roster) = &self.roster {
             notes.extend(roster.deadline_notes.iter().chain(&roster.notes).cloned());
         }
@@ -211,9 +212,8 @@ impl Run<'_> {
     }
 
     /// Prints the first notes. A dry run writes no page for the others, so it prints all.
-    fn print_notes(&self) {
+    fn print_notes(&self, notes: &[String]) {
         const MAX_NOTES: usize = 20;
-        let notes = self.notes();
         let count = if self.arguments.dry_run { notes.len() } else { MAX_NOTES };
         for note in notes.iter().take(count) {
             note!("{note}");
@@ -224,8 +224,7 @@ impl Run<'_> {
     }
 
     /// Stores the notes for `staff.html`, with the details that only a dry run prints.
-    fn save_notes(&self) -> Result<(), CliError> {
-        let mut notes = self.notes();
+    fn save_notes(&self, mut notes: Vec<String>) -> Result<(), CliError> {
         if !self.matches.details.is_empty() {
             let details = self.matches.details.join("\n");
             notes.push(format!("The details that --dry-run lists:{FULL_LIST}{details}"));
@@ -235,7 +234,7 @@ impl Run<'_> {
     }
 
     /// Grades the submissions, and writes and prints the grades.
-    fn execute(mut self) -> Result<(), CliError> {
+    fn execute(mut self, notes: Vec<String>) -> Result<(), CliError> {
         self.mark_unfinished()?;
 
         // Build the kit, and read the rubric again for the tests that it actually contains.
@@ -257,7 +256,7 @@ impl Run<'_> {
         let submissions =
             machines::select_submissions(&self.arguments.machines, &self.store, class)?;
         self.save_plan(&prepared_kit, &seeds, &submissions)?;
-        self.save_notes()?;
+        self.save_notes(notes)?;
         let Run { store, kit, options, parts, contents, matches, .. } = self;
         Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &parts)?;
         summary::write(&store)?;
@@ -280,25 +279,27 @@ impl Run<'_> {
     }
 
     /// Names the files that the last run had and this one lacks.
-    fn note_missing_inputs(&self) {
+    fn missing_inputs(&self) -> Vec<String> {
+        let mut notes = Vec::new();
         let Inputs { rubric, people, .. } = &self.state.inputs;
         if let Some(path) = rubric
             && self.rubric_path.is_none()
             && self.kit.course.is_some()
         {
-            note!("the last run used {}, but this one has no rubric", path.display());
+            notes.push(format!("no rubric found; the previous run used {}", path.display()));
         }
         if let Some(path) = people
             && self.list_paths.people.is_none()
         {
-            note!("the last run used {}, but this one has no class list", path.display());
+            notes.push(format!("no class list found; the previous run used {}", path.display()));
         }
 
         let path = self.store.path.join(seeds::FILE);
         let mut results = self.graded_students.iter().flat_map(|student| student.parts.values());
         if results.any(|result| result.conditions.seeds.secret) && !path.exists() {
-            note!("{} is missing, so a final run draws new seeds", path.display());
+            notes.push(format!("{} is missing, so a final run draws new seeds", path.display()));
         }
+        notes
     }
 
     fn select_seeds(&self, rubric: &Rubric) -> Result<SeedsByPart, CliError> {
@@ -498,11 +499,16 @@ fn find_optional_file(
 /// Runs `rerun`: regrades the stored submissions of these students with the same seeds.
 pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
+    let current = Gradebook::load(&store)?;
+    let lookup = Lookup::new(&store, &current)?;
     let mut rows = Vec::new();
     for name in &arguments.students {
-        // Fail if the name is unknown or has no graded submission.
-        lookup::student(&store, name)?;
-        rows.extend(lookup::rows(&store, name)?);
+        let positions = lookup.find(name, None)?;
+        let named = positions.iter().map(|position| &current.rows[*position]);
+        if named.clone().all(|row| row.student.parts.is_empty()) {
+            return Err(CliError::usage(format!("{name} has no graded submission")));
+        }
+        rows.extend(named.cloned());
     }
     let students = regrade::own_results(&store, &rows)?;
     course_files::complete_kit(&store)?;

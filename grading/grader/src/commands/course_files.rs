@@ -56,7 +56,7 @@ pub(super) fn describe_missing(store: &Store, kit: &Kit) -> Result<Option<String
 fn had_course(state: &RunState, rubric: &Rubric, kit: &Kit) -> bool {
     match state.inputs.course_path() {
         Some(path) => state.inputs.lists[path].is_some(),
-        // Merged grades record no inputs, but only a course file selects among the kit's parts.
+        // Grades that kit 0.5.0 merged record no inputs, but only a course file selects parts.
         None => {
             state.inputs.recorded_class().is_none()
                 && !rubric.parts.is_empty()

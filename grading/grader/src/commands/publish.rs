@@ -74,10 +74,12 @@ impl Plan {
             if !is_named && !plan.final_parts.contains(&part) {
                 continue;
             }
-            plan.parts.insert(part);
 
-            // Publishing the next lab must not reveal what was kept secret in this one.
-            let is_kept = arguments.keep_secret || (!is_named && !tests.is_disjoint(&kept_before));
+            // Publishing the next lab must not reveal what was kept secret in this one, even if it
+            // has been renamed since.
+            let was_kept = kept_before.iter().any(|test| test.starts_with(&format!("{part}_")));
+            let is_kept = arguments.keep_secret || (was_kept && !is_named);
+            plan.parts.insert(part);
             for test in tests {
                 if !is_kept || !rubric.secret.contains(&test) {
                     plan.revealed.insert(test);

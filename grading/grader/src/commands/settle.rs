@@ -65,16 +65,11 @@ fn settle_code(store: &Store, rows: &[Row], arguments: &SettleArguments) -> Resu
         version.parts.values().any(PartResult::has_ungraded_tests)
     });
 
-    let had_held = settle_held(store, &stored, &undecided, arguments)?;
-    if arguments.all {
-        return Ok(settle_matches(store, rows, arguments)? || had_held);
-    }
-
-    // For one student, a command answers one question, so that approving held code does not also
-    // accept a copy. An earlier decision changes only if no question is open.
-    Ok(had_held
+    // A command answers one kind of question, so that approving held code does not also accept a
+    // copy. An earlier decision changes only if the student is named and has no open question.
+    Ok(settle_held(store, &stored, &undecided, arguments)?
         || settle_matches(store, rows, arguments)?
-        || settle_held(store, &stored, &held, arguments)?)
+        || (!arguments.all && settle_held(store, &stored, &held, arguments)?))
 }
 
 fn has_flag(row: &Row, part: &str, concern: &Concern) -> bool {
@@ -167,19 +162,13 @@ fn settle_held(
         options.check(&course_files::complete_kit(store)?)?;
     }
 
-    let mut decided = BTreeSet::new();
-    for version in held {
-        for part in record_decision(store, version, arguments)? {
-            decided.insert((version.id.clone(), part));
-        }
-    }
-
+    let parts = record_decision(store, held, arguments)?;
     if arguments.verdict == Verdict::Grade {
         let mut students = stored.to_vec();
         for Student { id, parts } in &mut students {
-            parts.retain(|part, _| decided.contains(&(id.clone(), part.clone())));
+            let versions = Vec::from_iter(held.iter().filter(|version| version.id == *id));
+            parts.retain(|part, _| versions.iter().any(|version| version.parts.contains_key(part)));
         }
-        let parts = decided.into_iter().map(|(_, part)| part).collect();
         Regrade::load(store, &students)?.grade(store, Options { parts, ..options })?;
     }
     Ok(true)
@@ -213,26 +202,28 @@ fn held_versions(newest: &Student, rows: &[Row], arguments: &SettleArguments) ->
 /// Returns an error if it cannot be written.
 pub fn record_decision(
     store: &Store,
-    student: &Student,
+    versions: &[Student],
     arguments: &SettleArguments,
 ) -> Result<Vec<String>, CliError> {
-    let mut parts = Vec::new();
+    let mut parts = BTreeSet::new();
     let mut decisions = Vec::new();
-    for (name, part) in &student.parts {
-        if !is_selected(name, &arguments.part) || !part.has_ungraded_tests() {
-            continue;
+    for version in versions {
+        for (name, part) in &version.parts {
+            if !is_selected(name, &arguments.part) || !part.has_ungraded_tests() {
+                continue;
+            }
+            parts.insert(name.clone());
+            decisions.push(Decision {
+                submission: version.id.clone(),
+                part: Some(name.clone()),
+                files: part.files.clone(),
+                notes: part.notes.clone(),
+                tests: Some(part.ungraded_tests().cloned().collect()),
+                verdict: arguments.verdict,
+                reason: arguments.reason.clone().unwrap_or_default(),
+            });
         }
-        parts.push(name.clone());
-        decisions.push(Decision {
-            submission: student.id.clone(),
-            part: Some(name.clone()),
-            files: part.files.clone(),
-            notes: part.notes.clone(),
-            tests: Some(part.ungraded_tests().cloned().collect()),
-            verdict: arguments.verdict,
-            reason: arguments.reason.clone().unwrap_or_default(),
-        });
     }
     Decisions::add(store, decisions)?;
-    Ok(parts)
+    Ok(Vec::from_iter(parts))
 }

@@ -1,7 +1,6 @@
 //! Finds the grades of a student, group or submission that is named on the command line.
 
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, Row};
-use crate::grades::record::Student;
 use crate::grades::store::Store;
 use crate::naming::normalize;
 use crate::people::{Index, Person};
@@ -46,18 +45,6 @@ pub fn rows_in(store: &Store, name: &str, parts: &[String]) -> Result<Vec<Row>, 
         }
     }
     Ok(positions.into_iter().map(|position| gradebook.rows[position].clone()).collect())
-}
-
-/// Returns the results of the student named on the command line.
-///
-/// # Errors
-/// Returns an error if nobody matches, or if the student has no graded results.
-pub fn student(store: &Store, name: &str) -> Result<Student, CliError> {
-    let row = row(store, name)?;
-    if row.student.parts.is_empty() {
-        return Err(CliError::usage(format!("{} has no graded submission", row.member.id)));
-    }
-    Ok(row.student)
 }
 
 /// Finds the positions of students in a gradebook.

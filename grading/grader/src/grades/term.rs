@@ -166,7 +166,6 @@ impl Term {
         // Drop the parts from which the student is excused.
         let Member { standing, late, timing, flags, .. } = &mut row.member;
         row.student.parts.retain(|part, _| !standing.is_excused(part));
-        row.adjustments.retain(|adjustment| !standing.is_excused(&adjustment.part));
         late.retain(|part, _| !standing.is_excused(part));
         timing.retain(|part, _| !standing.is_excused(part));
         flags.retain(|part, _| !standing.is_excused(part));

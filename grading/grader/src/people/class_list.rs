@@ -53,10 +53,10 @@ impl ClassList {
         Ok(roster)
     }
 
-    /// Reads the people in the file, without their deadlines.
-    pub(crate) fn load_people(path: &Path) -> anyhow::Result<Vec<Person>> {
+    /// Reads the people in the file, without their deadlines. `teams` is the rubric's setting.
+    pub(crate) fn load_people(path: &Path, teams: Option<&str>) -> anyhow::Result<Vec<Person>> {
         let (text, name) = read_file(path)?;
-        let result = ClassList::parse_with_lines(&text, None);
+        let result = ClassList::parse_with_teams(&text, None, teams);
         let (roster, _) = result.map_err(|error| anyhow!("{name}{error:#}"))?;
         Ok(roster.people)
     }
@@ -75,12 +75,19 @@ impl ClassList {
         text: &str,
         rubric: Option<&Rubric>,
     ) -> anyhow::Result<(ClassList, Vec<u64>)> {
+        ClassList::parse_with_teams(text, rubric, rubric.and_then(|rubric| rubric.teams.as_deref()))
+    }
+
+    fn parse_with_teams(
+        text: &str,
+        rubric: Option<&Rubric>,
+        teams: Option<&str>,
+    ) -> anyhow::Result<(ClassList, Vec<u64>)> {
         let mut table = Table::read(text)?;
         let deadlines =
             rubric.map(|rubric| DeadlineColumns::find(&table.titles, &table.rows, rubric));
         let deadlines = deadlines.transpose().with_context(|| format!(", line {}", table.line))?;
 
-        let teams = rubric.and_then(|rubric| rubric.teams.as_deref());
         let mut roster = ClassList {
             semicolons: table.delimiter == b';',
             team_prefix: teams.map(teams::prefix),

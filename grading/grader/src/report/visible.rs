@@ -8,8 +8,6 @@ use crate::runner::{hidden, seeds};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 
-const SECRET_REASON: &str = "This test stays secret, so only its points are shown.";
-
 /// Returns the grades without hidden tests. Files for students contain neither the hidden results
 /// nor any numbers from which they could be inferred.
 pub(super) fn without_hidden(gradebook: &Gradebook) -> Gradebook {
@@ -41,8 +39,10 @@ pub(crate) fn disguise(row: &Row, returned: &BTreeSet<String>) -> Row {
                 ceiling.test.clone_from(&test);
             }
 
-            // The cause stays, because caps depend on it. No page or export of a student shows it.
-            let reason = (result.status != Status::Passed).then(|| SECRET_REASON.to_owned());
+            // Pages present equal reasons as one problem, so each names its test. The cause stays,
+            // because caps depend on it. No page or export of a student shows it.
+            let reason = (result.status != Status::Passed)
+                .then(|| format!("{test} stays secret, so only its points are shown."));
             *result = TestResult { test, reason, seed: None, report: None, ..result.clone() };
         }
     }

@@ -463,13 +463,3 @@ fn a_renamed_submission_is_not_another_student() {
         assert_eq!(term.run(&PARTS).rows.len(), 1, "{folder}");
     }
 }
-
-#[test]
-fn an_excused_lab_has_no_adjustments() {
-    let mut term = Term::new(RULES);
-    for part in ["lab2", "lab2b", "total"] {
-        crate::support::adjust(&term.store, "lena", part, 1.0, "talk");
-    }
-    term.class_csv = "id,excused\nlena,Lab 2\nomar,\n".to_owned();
-    assert_eq!(term.run(&PARTS).rows[0].points("").points, 1.0);
-}

@@ -59,10 +59,7 @@ fn read_people(arguments: &CloneArguments) -> anyhow::Result<Vec<Person>> {
             arguments.class.join(CLASS_LIST).display()
         );
     };
-    let mut people = match rules_with_teams(&arguments.class) {
-        Some(rubric) => ClassList::load(&path, &rubric)?.people,
-        None => ClassList::load_people(&path)?,
-    };
+    let mut people = ClassList::load_people(&path, teams_setting(&arguments.class).as_deref())?;
     people.retain(|person| !person.standing.has_left);
 
     // Compare teams as a run does, and use the first spelling of each.
@@ -91,13 +88,13 @@ fn read_people(arguments: &CloneArguments) -> anyhow::Result<Vec<Person>> {
     Ok(people)
 }
 
-/// Returns the course's rules, if they say which groups are teams. Cloning also works outside a
+/// Returns the course's setting for which groups are teams. Cloning also works outside a
 /// checkout, and must not miss a deadline because of a mistake in the rubric.
-fn rules_with_teams(class: &Path) -> Option<Rubric> {
+fn teams_setting(class: &Path) -> Option<String> {
     let kit = Kit::discover().ok()?;
     let path = naming::find_file(class, RUBRIC).ok()?;
     match kit.rubric(&KitArtifacts::stored_tests(&kit), path.as_deref(), Rubric::default()) {
-        Ok(rubric) => rubric.teams.is_some().then_some(rubric),
+        Ok(rubric) => rubric.teams,
         Err(error) => {
             note!("{error}");
             None
