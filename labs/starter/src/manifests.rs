@@ -8,7 +8,7 @@ use toml_edit::{Array, DocumentMut, Item, Table, TableLike};
 
 const MANIFEST: &str = "Cargo.toml";
 const LOCK_FILE: &str = "Cargo.lock";
-const CONFIG: &str = ".cargo/config.toml";
+pub(crate) const CONFIG: &str = ".cargo/config.toml";
 
 /// Removes references to unneeded files, crates and dependencies from the manifests and aliases in
 /// `files`. `kit` contains all files, including those that students do not get.

@@ -4,6 +4,7 @@
 //! crates that none of our platforms needs, only the manifest is kept, because cargo always reads
 //! it. That saves two thirds of the space.
 
+use crate::manifests::CONFIG;
 use anyhow::Context;
 use labs::cargo;
 use labs::files::{self, Files};
@@ -12,6 +13,9 @@ use labs::upgrade::kit_record;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
+use toml_edit::DocumentMut;
+
+const ATTRIBUTES: &str = ".gitattributes";
 
 /// The platforms on which students can build.
 const PLATFORMS: [&str; 6] = [
@@ -40,15 +44,19 @@ const KEEP_LINE_ENDINGS: &str = "/vendor/** -text\n";
 /// copies.
 pub(crate) fn add(starter: &Workspace) -> anyhow::Result<()> {
     let mut vendor = starter.cargo();
-    vendor.args(["vendor", "--quiet", "--versioned-dirs", "vendor"]);
+    vendor.args(["vendor", "--quiet", "--versioned-dirs", "--respect-source-config", "vendor"]);
     raftlab_cargo::output(&mut vendor).context("cannot copy the dependencies into the starter")?;
 
-    for (path, lines) in
-        [(".cargo/config.toml", VENDOR_CONFIG), (".gitattributes", KEEP_LINE_ENDINGS)]
-    {
-        let text = std::fs::read_to_string(starter.root.join(path)).unwrap_or_default() + lines;
-        files::write(&Files::from([(path.to_owned(), text.into_bytes())]), &starter.root)?;
-    }
+    // The folder replaces the course's own sources, such as a mirror.
+    let read = |path| std::fs::read_to_string(starter.root.join(path)).unwrap_or_default();
+    let mut config: DocumentMut =
+        read(CONFIG).parse().with_context(|| format!("cannot read {CONFIG}"))?;
+    config.remove("source");
+    let settings = Files::from([
+        (CONFIG.to_owned(), format!("{config}{VENDOR_CONFIG}").into_bytes()),
+        (ATTRIBUTES.to_owned(), (read(ATTRIBUTES) + KEEP_LINE_ENDINGS).into_bytes()),
+    ]);
+    files::write(&settings, &starter.root)?;
 
     // Empty the crates that none of our platforms needs.
     let needed = needed_crates(starter)?;

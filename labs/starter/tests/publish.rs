@@ -14,6 +14,7 @@ fn main() -> std::process::ExitCode {
     testkit::run(testkit::tests![
         a_starter_is_one_commit_that_can_be_upgraded,
         invalid_output_directories_are_rejected,
+        crates_are_vendored_from_the_courses_mirror,
     ])
 }
 
@@ -24,6 +25,7 @@ fn starter(arguments: &[&str], directory: &Path) -> (Option<i32>, String, String
         .arg("starter")
         .args(arguments)
         .current_dir(directory)
+        .env("CARGO_NET_OFFLINE", "true")
         .env("GIT_CONFIG_GLOBAL", "no-such-file");
     let output = command.output().expect("the command starts");
     let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -70,4 +72,27 @@ fn invalid_output_directories_are_rejected() {
     let (_, help, _) = starter(&["--help"], course.path());
     assert!(help.contains("Usage: cargo labs starter [OPTIONS] --out <DIR>"), "{help}");
     assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
+}
+
+fn crates_are_vendored_from_the_courses_mirror() {
+    for name in ["campus", "vendored"] {
+        let parent = workspace(&[
+            ("mirror/tiny/Cargo.toml", "[package]\nname = 'tiny'\nversion = '1.0.0'"),
+            ("mirror/tiny/.cargo-checksum.json", r#"{"files": {}}"#),
+            ("mirror/tiny/src/lib.rs", ""),
+        ]);
+        let config = format!(
+            "[source.crates-io]\nreplace-with = '{name}'\n[source.{name}]\ndirectory = '{}'\n",
+            parent.path().join("mirror").display()
+        );
+        let manifest = "[package]\nname = 'raft'\n[dependencies]\ntiny = '1'\n";
+        let course = workspace(&[(".cargo/config.toml", &config), ("raft/Cargo.toml", manifest)]);
+
+        let out = parent.path().join("out");
+        let arguments = ["--vendor", "--out", out.to_str().expect("the path is valid UTF-8")];
+        let (code, _, stderr) = starter(&arguments, course.path());
+        assert!(code == Some(0) && out.join("vendor/tiny-1.0.0").is_dir(), "{stderr}");
+        let config = std::fs::read_to_string(out.join(".cargo/config.toml")).expect("it exists");
+        assert!(!config.contains("mirror"), "{config}");
+    }
 }
