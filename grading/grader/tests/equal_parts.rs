@@ -9,6 +9,7 @@ use grader::grades::equal_parts::EqualParts;
 use grader::grades::member::Timing;
 use grader::grades::record::Status::{self, Failed, Passed};
 use grader::grades::record::Student;
+use grader::grades::released::Releases;
 use grader::grades::run_state::RunState;
 use grader::grades::store::Store;
 use grader::intake::{SubmissionTime, TimeSource};
@@ -88,6 +89,8 @@ fn a_team_may_share_a_submission_or_hand_it_in_twice() -> anyhow::Result<()> {
     save_members(&store, &[member("ana", "ana"), member("ben", "ana")]);
     assert!(notes(&store, &MatchedClass::default()).is_empty());
 
+    // The second run corrects the teams.
+    let (_folder, store) = graded(&[("ana", OWN), ("ben", RENAMED)]);
     for (bens_team, count) in [("Team 1", 0), ("Team 2", 1)] {
         let class = temp_dir();
         for id in ["ana", "ben"] {
@@ -98,9 +101,26 @@ fn a_team_may_share_a_submission_or_hand_it_in_twice() -> anyhow::Result<()> {
         let list = ClassList::load(&list, &Rubric::default())?;
         let matches = link(Some(&list), &grader::intake::find(class.path())?.submissions);
 
-        let (_folder, store) = graded(&[("ana", OWN), ("ben", RENAMED)]);
         assert_eq!(notes(&store, &matches).len(), count, "{bens_team}");
+
+        // Neither a run for other students nor a merge with their grades changes that.
+        assert_eq!(notes(&store, &MatchedClass::default()).len(), count, "{bens_team}");
+        let (_other_folder, other) = graded(&[]);
+        notes(&other, &MatchedClass::default());
+        EqualParts::copy(&other, &store)?;
+        assert_eq!(EqualParts::notes(&store, &write_grades(&store).rows)?.len(), count);
     }
+    Ok(())
+}
+
+#[test]
+fn a_released_solution_is_not_noted_after_the_kits_has_changed() -> anyhow::Result<()> {
+    let (_folder, store) = graded(&[("ana", OWN), ("ben", RENAMED)]);
+    let mut state = RunState::default();
+    state.solved = Some("lab2a".to_owned());
+    state.save(&store)?;
+    Releases::compare(&store, &SOLUTION.list, |_, files| *files == file(ELECTION, OWN))?;
+    assert_eq!(notes(&store, &MatchedClass::default()), [""; 0]);
     Ok(())
 }
 

@@ -60,7 +60,10 @@ impl EqualParts {
     ) -> Result<(), CliError> {
         let mut records = EqualParts::load(store);
         for part in parts {
-            records.0.entry(part.clone()).or_default().related.clone_from(&class.related);
+            // A run for some of the class says nothing about the other teams.
+            let related = &mut records.0.entry(part.clone()).or_default().related;
+            related.retain(|team| team.iter().any(|id| !class.submitters.contains_key(id)));
+            related.extend(class.related.iter().cloned());
         }
         records.save(store)
     }
@@ -101,7 +104,7 @@ impl EqualParts {
             let record = records.0.entry(part).or_default();
             record.use_basis(&new.basis);
             record.versions.extend(new.versions);
-            record.related = new.related;
+            record.related.extend(new.related);
         }
         records.save(destination)
     }
@@ -115,10 +118,15 @@ impl EqualParts {
         let mut groups: BTreeMap<Group, Vec<String>> = BTreeMap::new();
         for (part, record) in EqualParts::load(store).0 {
             let is_handed_out = releases.parts().any(|released| *released == part);
+            // The kit's solution may have changed since it was handed out.
+            let has_released_code =
+                |row: &&Row| releases.is_match(&part, &row.student.parts[&part]);
             for (fingerprint, rows) in record.rows_by_code(&part, rows) {
                 let is_expected = match fingerprint {
                     Fingerprint::Reference => is_handed_out,
-                    Fingerprint::Other(_) => record.is_one_team(&part, &rows),
+                    Fingerprint::Other(_) => {
+                        record.is_one_team(&part, &rows) || rows.iter().any(has_released_code)
+                    }
                 };
                 if !is_expected {
                     let group = Group {
