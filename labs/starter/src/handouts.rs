@@ -26,10 +26,10 @@ pub(crate) fn adapt(
     withheld: &[Part],
     course: Option<&Course>,
 ) -> anyhow::Result<()> {
-    // Remove the chapters and hints of the parts that students will never get.
+    // Remove the chapters and hints of the parts that the course omits, or whose project is gone.
     let is_omitted = |part: &&Part| match course {
         Some(course) => !course.parts.contains(&part.lab),
-        None => part.standalone && withheld.contains(part),
+        None => part.project().is_some() && withheld.contains(part),
     };
     let mut omitted: Vec<&str> =
         list.all().filter(is_omitted).map(|part| part.lab.as_str()).collect();

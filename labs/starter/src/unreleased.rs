@@ -5,7 +5,7 @@
 //! - Reason: the kit calls the stubs, and would not compile without them.
 //! - Rejected: Cargo features in the kit.
 //!
-//! Nothing calls the stubs of a standalone part, so its whole package is left out.
+//! Nothing calls the stubs of a part in `labs/projects`, so its whole package is left out.
 
 use crate::insert_below_docs;
 use anyhow::Context;
@@ -40,9 +40,9 @@ pub(crate) fn withhold_tests(
         return Ok(());
     }
 
-    // Remove the packages of standalone parts, unless an included part shares them.
+    // Remove the withheld parts' projects, unless an included part shares them.
     let is_removable = |part: &&Part| {
-        part.standalone && included.iter().all(|other| other.project() != part.project())
+        part.project().is_some() && included.iter().all(|other| other.project() != part.project())
     };
     let removed: Vec<&Part> = withheld.iter().filter(is_removable).collect();
     files.retain(|path, _| removed.iter().all(|part| part.project() != project_of_file(path)));

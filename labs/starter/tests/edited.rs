@@ -83,7 +83,7 @@ fn a_passage_for_staff_is_hidden_however_its_markers_are_spaced() -> anyhow::Res
 fn with_added_lab(name: &str, listed: &str) -> anyhow::Result<Files> {
     let project = format!("labs/projects/{name}");
     let list = format!(
-        "[[part]]\nlab = '{name}'\nfiles = ['{project}/src/lib.rs']\nstandalone = true\n\
+        "[[part]]\nlab = '{name}'\nfiles = ['{project}/src/lib.rs']\n\
          [[part]]\nlab = 'lab2a'\nfiles = ['raft/src/election.rs']\n"
     );
     let folder = workspace(&[
@@ -116,10 +116,11 @@ fn the_readme_runs_the_tests_of_an_added_lab() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_summary_does_not_list_an_omitted_lab() -> anyhow::Result<()> {
+fn an_omitted_lab_has_no_files_and_no_entry_in_the_summary() -> anyhow::Result<()> {
     for name in ["gossip", "lab7"] {
-        let summary = text(&with_added_lab(name, "lab2a")?, "labs/book/src/SUMMARY.md");
-        assert_eq!(summary, "- [Start](start.md)\n");
+        let files = with_added_lab(name, "lab2a")?;
+        assert_eq!(files.keys().find(|path| path.contains(name)), None);
+        assert_eq!(text(&files, "labs/book/src/SUMMARY.md"), "- [Start](start.md)\n");
     }
     Ok(())
 }

@@ -221,11 +221,11 @@ fn ambiguous_note(matches: &[Match<'_>]) -> String {
     )
 }
 
-/// Returns whether the absence of this file should be reported. Most starters omit the standalone
-/// labs, so a file of such a lab is expected only if the submission has another file of that lab.
+/// Returns whether the absence of this file should be reported. A starter may omit a whole
+/// project, so its files are expected only if the submission has another file of that lab.
 fn is_expected(file: &str, matches: &[Match<'_>], student_files: &StudentFiles) -> bool {
     let owner = |file: &str| student_files.all().find(|part| student_files.owns(&part.lab, file));
-    let Some(part) = owner(file).filter(|part| part.standalone) else { return true };
+    let Some(part) = owner(file).filter(|part| part.project().is_some()) else { return true };
     matches.iter().filter_map(|found| owner(found.file)).any(|other| other.shares_lab(part))
 }
 
