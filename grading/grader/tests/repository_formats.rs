@@ -80,6 +80,13 @@ pub(crate) fn each_format_is_read_or_git_is_called_too_old() {
 
         git(12, &ana, "symbolic-ref HEAD refs/heads/unborn");
         assert_eq!(versions(&Submission::from_path(&ana)), both, "{format:?}");
+        git(12, &ana, "branch solution main~; branch -m main experiment");
+        assert_note(&flags(&ana), "no default branch. `experiment` was graded");
+
+        // A local branch can have the name of a remote one.
+        git(12, &ana, "branch origin/main experiment; symbolic-ref HEAD refs/heads/origin/main");
+        git(12, &ana, "update-ref refs/remotes/origin/main solution");
+        assert_eq!(versions(&Submission::from_path(&ana)), both, "{format:?}");
     }
 }
 

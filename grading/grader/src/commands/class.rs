@@ -21,7 +21,7 @@ use crate::grades::released::Releases;
 use crate::grades::run_notes::RunNotes;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
-use crate::intake::{self, ClassContents, Concern, Flag, Submission};
+use crate::intake::{self, ClassContents, Concern, Flag, KnownNames, Submission};
 use crate::naming;
 use crate::people::{self, ClassList, MatchedClass, Rubric, Times};
 use crate::report::staleness;
@@ -132,7 +132,7 @@ struct Run<'a> {
 impl Run<'_> {
     /// Reads all inputs, so that errors are reported before the kit is built, which takes minutes.
     fn plan(kit: Kit, arguments: &RunArguments) -> Result<Run<'_>, CliError> {
-        let mut contents = intake::find(&arguments.class).map_err(CliError::usage)?;
+        let mut contents = find_submissions(arguments)?;
         let list_paths = ListPaths::find(arguments)?;
 
         // Open the grades folder, and read what earlier runs have stored.
@@ -355,6 +355,7 @@ impl Run<'_> {
             ..Inputs::record(class, self.hashes.clone(), &lists)
         };
         self.state.changes = Changes::default();
+        self.state.names.record(&self.contents.submissions);
 
         let ids: Vec<String> = submissions.iter().map(|submission| submission.id.clone()).collect();
         let tests = prepared_kit.artifacts.tests();
@@ -363,6 +364,15 @@ impl Run<'_> {
         }
         self.state.save(&self.store)
     }
+}
+
+fn find_submissions(arguments: &RunArguments) -> Result<ClassContents, CliError> {
+    // Machines divide a class by its IDs, so they must agree whatever each has graded before.
+    let known = match arguments.machines.shard {
+        Some(_) => KnownNames::default(),
+        None => RunState::load(&Store::planned(&arguments.out)?)?.names,
+    };
+    intake::find_again(&arguments.class, &known).map_err(CliError::usage)
 }
 
 /// Creates and locks the grades folder, and imports the shared seeds. A dry run only checks that it

@@ -12,6 +12,7 @@ use crate::grades::record::{
     GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult,
 };
 use crate::grades::store::{Store, hash};
+use crate::intake::KnownNames;
 use labs::error::CliError;
 use labs::files::Files;
 use serde::{Deserialize, Serialize};
@@ -41,6 +42,8 @@ pub struct RunState {
     /// The secret tests that earlier runs had and the last one lacked. They are dropped, because
     /// results that were not regraded would still count them, and show their names.
     pub removed_tests: BTreeSet<String>,
+    /// The IDs that all runs so far have given to submissions.
+    pub names: KnownNames,
     parts: BTreeMap<String, PlannedPart>,
 }
 
@@ -160,8 +163,8 @@ impl RunState {
 
     /// Forgets all runs, for a folder whose results are about to be replaced by others.
     pub(crate) fn reset(store: &Store, solved: Option<String>) -> Result<(), CliError> {
-        let removed_tests = RunState::load(store)?.removed_tests;
-        RunState { solved, removed_tests, ..RunState::default() }.save(store)
+        let RunState { removed_tests, names, .. } = RunState::load(store)?;
+        RunState { solved, removed_tests, names, ..RunState::default() }.save(store)
     }
 
     /// Records the runs of several machines as the last one in `out`, so that the merged grades also
@@ -171,12 +174,14 @@ impl RunState {
         out: &Store,
         solved: Option<String>,
     ) -> Result<(), CliError> {
-        let mut merged = RunState { solved, ..RunState::default() };
+        let mut old = RunState::load(out)?;
+        let mut merged = RunState { solved, names: old.names, ..RunState::default() };
         let mut hashes = BTreeMap::new();
         for machine in machines {
             let state = RunState::load(machine)?;
             merged.inputs = state.inputs.locate(machine);
             merged.removed_tests.extend(state.removed_tests);
+            merged.names.extend(state.names);
             for (part, plan) in state.parts {
                 // Another machine may have seen a newer version than the one that was graded.
                 let seen = state.inputs.submissions.clone().into_iter();
@@ -193,7 +198,6 @@ impl RunState {
         merged.inputs.grades = out.path.canonicalize().ok();
 
         // The other parts stay as they are.
-        let mut old = RunState::load(out)?;
         old.parts.retain(|part, _| !merged.parts.contains_key(part));
         old.unfinished.retain(|part| old.parts.contains_key(part));
         merged.parts.extend(old.parts);

@@ -335,7 +335,7 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
         if !others.is_empty() {
             let trees =
                 std::iter::once(chosen_match.root()).chain(others.iter().map(|other| other.root()));
-            let other_paths = others.iter().map(|other| other.display_path()).collect();
+            let other_paths = others.iter().map(|other| other.display_among(matches)).collect();
             let duplicate = Duplicate { used: chosen_match, other_paths };
             copies_by_trees.entry(trees.collect()).or_default().push(duplicate);
         }
@@ -344,7 +344,7 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
     let mut notes = Vec::new();
     for files in copies_by_trees.values() {
         let Duplicate { used, other_paths } = &files[0];
-        let used_path = used.display_path();
+        let used_path = used.display_among(matches);
         let others = names::list(other_paths);
         notes.push(match files.len() {
             1 => format!(

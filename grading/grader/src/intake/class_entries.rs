@@ -74,7 +74,8 @@ pub(super) fn in_folder(path: &Path, notes: &mut Vec<String>) -> io::Result<Vec<
             Kind::Other => continue,
         };
         let file = if is_folder { String::new() } else { name.clone() };
-        let pieces = vec![Piece { name: file, location: Location::Disk(path.join(disk_name)) }];
+        let location = Location::Disk(path.join(disk_name));
+        let pieces = vec![Piece { name: file, location, upload: None }];
         entries.push(Entry { name, is_folder, pieces });
     }
     Ok(entries)
@@ -107,7 +108,8 @@ pub(super) fn in_archive(path: &Path, origin: Origin) -> anyhow::Result<Option<V
             for index in 0..archive.len() {
                 let name =
                     zip_archive::entry_name(&archive, index).map_err(|error| io_error(&error))?;
-                pieces.push(Piece { name, location: Location::Zipped(archive.clone(), index) });
+                let location = Location::Zipped(archive.clone(), index);
+                pieces.push(Piece { name, location, upload: None });
             }
             pieces
         }
@@ -131,7 +133,7 @@ fn in_tar(input: &Input) -> io::Result<Vec<Piece>> {
     tar_archive::for_each_entry(&mut input.clone(), &mut |name, kind, entry| {
         if kind.is_file() {
             let location = Location::Stored(input.slice(entry.raw_file_position(), entry.size()));
-            pieces.push(Piece { name: name.to_owned(), location });
+            pieces.push(Piece { name: name.to_owned(), location, upload: None });
         }
         ControlFlow::Continue(())
     })?;

@@ -55,6 +55,8 @@ pub(super) struct Candidate {
     /// The index of the piece of the submission that contains the file. Later pieces have higher
     /// numbers.
     pub(super) piece_index: usize,
+    /// The name of the upload that contains the file.
+    pub(super) upload: Option<String>,
 }
 
 /// A kind of unusual entry that is reported to the student.
@@ -86,6 +88,7 @@ pub(super) struct Collector {
     pub(super) read_errors: Vec<String>,
     /// The piece that is being read.
     pub(super) piece_number: usize,
+    pub(super) upload: Option<String>,
     /// Set if the history of a repository inside the submission is wanted.
     pub(super) git: Option<ArchivedGit>,
     /// The names of the Git LFS objects that are wanted as candidates.
@@ -141,6 +144,7 @@ impl Collector {
             anomalies: BTreeMap::new(),
             read_errors: Vec::new(),
             piece_number: 0,
+            upload: None,
             git: None,
             lfs_objects: BTreeSet::new(),
             kit_sources: None,
@@ -325,7 +329,8 @@ impl Collector {
             self.reject(path, "is larger than 1 MiB and was not read.");
         } else {
             let path = names::split_path(path).components;
-            self.candidates.push(Candidate { path, bytes, piece_index: self.piece_number });
+            let upload = self.upload.clone();
+            self.candidates.push(Candidate { path, bytes, piece_index: self.piece_number, upload });
         }
     }
 

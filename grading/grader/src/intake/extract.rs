@@ -100,6 +100,7 @@ impl Reader<'_> {
         let Ok(extracted) = self.read_version::<Infallible>(|collector| {
             for (number, piece) in pieces.iter().enumerate() {
                 collector.piece_number = if is_order_known { number } else { 0 };
+                collector.upload.clone_from(&piece.upload);
                 unpack::read_piece(collector, piece);
             }
             Ok(())

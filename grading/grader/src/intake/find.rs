@@ -7,6 +7,7 @@
 use super::class_entries::{
     self, Entry, disk_path, is_archive, is_auxiliary, is_metadata, is_repository,
 };
+use super::ids::{self, KnownNames};
 use super::input::Origin;
 use super::names::{self, Ids};
 use super::platforms::{self, Affixes, ParsedName};
@@ -36,6 +37,14 @@ pub struct ClassContents {
 /// # Errors
 /// Returns an error if the class cannot be read or contains no submission.
 pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
+    find_again(class, &KnownNames::default())
+}
+
+/// Like [`find`], but the submissions that a grades folder knows keep their IDs.
+///
+/// # Errors
+/// Returns an error if the class cannot be read or contains no submission.
+pub fn find_again(class: &Path, known: &KnownNames) -> anyhow::Result<ClassContents> {
     let display_path = class.display();
     let io_error = |error: io::Error| anyhow!("cannot read {display_path}: {error}");
     let mut notes = Vec::new();
@@ -51,10 +60,12 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
         })?
     };
     let Some(entries) = layout::find_students(entries, &mut notes) else {
-        return Ok(ClassContents { submissions: vec![Submission::from_path(class)], notes });
+        let mut submissions = vec![Submission::from_path(class)];
+        ids::assign(&mut submissions, known);
+        return Ok(ClassContents { submissions, notes });
     };
 
-    let mut contents = collect_submissions(class, entries, notes);
+    let mut contents = collect_submissions(class, entries, known, notes);
     if contents.submissions.is_empty() {
         let first_note = contents.notes.first().map(|note| format!(" {note}")).unwrap_or_default();
         bail!(
@@ -90,6 +101,7 @@ impl Submission {
             pieces: vec![Piece {
                 name: if path.is_dir() { String::new() } else { file.clone() },
                 location: Location::Disk(path.to_owned()),
+                upload: None,
             }],
             superseded: Vec::new(),
         }
@@ -97,7 +109,12 @@ impl Submission {
 }
 
 /// Groups the entries of a class by student.
-fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>) -> ClassContents {
+fn collect_submissions(
+    class: &Path,
+    entries: Vec<Entry>,
+    known: &KnownNames,
+    mut notes: Vec<String>,
+) -> ClassContents {
     notes.extend(entries.iter().filter_map(|entry| misplaced_file_note(class, entry)));
 
     // Gradescope lists the submitters and times in a separate file.
@@ -129,7 +146,7 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
         }
         submissions.push(submission);
     }
-    assign_ids(&mut submissions);
+    ids::assign(&mut submissions, known);
     notes.extend(shortened_names_note(&submissions));
 
     let missing_folders: BTreeSet<String> =
@@ -156,74 +173,6 @@ fn shortened_names_note(submissions: &[Submission]) -> Option<String> {
             names::display_name(short)
         ))
     })
-}
-
-/// Gives every submission a unique ID.
-fn assign_ids(submissions: &mut [Submission]) {
-    let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
-    for submission in submissions.iter() {
-        *name_counts.entry(base_id(submission)).or_default() += 1;
-    }
-
-    let mut ids = Ids::default();
-    for submission in submissions {
-        submission.id = assign_id(submission, &name_counts, &mut ids);
-    }
-}
-
-/// Returns the name and number by which a platform identifies a person.
-fn name_and_number(submission: &Submission) -> Option<(String, &String)> {
-    match submission.submitters.first()?.identifiers.as_slice() {
-        [name, number] if submission.platform != Platform::Gradescope => {
-            Some((names::to_id(name), number))
-        }
-        _ => None,
-    }
-}
-
-/// Returns the ID derived from the first of the submitter's identifiers.
-fn base_id(submission: &Submission) -> String {
-    submission
-        .submitters
-        .first()
-        .and_then(|identity| identity.identifiers.first())
-        .map(|word| names::to_id(word))
-        .unwrap_or_default()
-}
-
-/// Returns an unused ID for a submission. `name_counts` says how many have each [`base_id`].
-fn assign_id(
-    submission: &Submission,
-    name_counts: &BTreeMap<String, usize>,
-    ids: &mut Ids,
-) -> String {
-    let identifiers =
-        submission.submitters.iter().take(1).flat_map(|identity| &identity.identifiers);
-    let words: Vec<&str> = identifiers.map(String::as_str).collect();
-    let base = base_id(submission);
-    // If two names map to the same ID (文 and 闻 are both `wen`), both get a suffix: a number or a
-    // hash of the name. If only the second one did, a later submission could take over another
-    // student's ID, and with it their grades.
-    let is_shared = name_counts.get(&base).is_some_and(|count| *count > 1);
-    if is_shared && submission.platform == Platform::Blackboard {
-        // The logins may differ before their last `_`.
-        let login = platforms::parse_without_canvas(&submission.platform_name, false).key;
-        if names::to_id(&login) != base {
-            return ids.assign(&[&names::with_suffix(&base, &short_hash(&login))]);
-        }
-    }
-    match name_and_number(submission) {
-        Some((_, number)) if is_shared => ids.assign(&[&names::with_suffix(&base, number)]),
-        Some((name, number)) => ids.assign(&[&name, &names::with_suffix(&name, number)]),
-        None if is_shared => {
-            ids.assign(&[&names::with_suffix(&base, &short_hash(&words.join("/")))])
-        }
-        None => ids.assign(&words),
-    }
-}
-
-fn short_hash(name: &str) -> String {
-    format!("{:05x}", xxhash_rust::xxh3::xxh3_64(normalize(name).as_bytes()) & 0xf_ffff)
 }
 
 /// Returns a note about a course file that is in the wrong place.
@@ -270,36 +219,71 @@ struct StudentKey {
 }
 
 /// Parses the names of the entries that do not belong to the course.
-fn parse_names(entries: Vec<Entry>) -> Vec<ParsedEntry> {
+fn parse_names(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<ParsedEntry> {
     let mut parsed_entries = Vec::new();
     for entry in entries.into_iter().filter(|entry| !is_auxiliary(entry) && !is_metadata(entry)) {
         let parsed = platforms::parse(&entry.name, entry.is_folder);
         parsed_entries.push(ParsedEntry { parsed, entry });
     }
 
-    // Canvas gives every file its own number, so it has not written both `lab_2_2026_alice` and
-    // `lab_2_2026_bob`.
-    let mut files_by_number: BTreeMap<(String, u64), BTreeSet<String>> = BTreeMap::new();
-    for ParsedEntry { parsed, .. } in &parsed_entries {
-        if parsed.platform == Platform::Canvas && !parsed.may_be_forged {
-            let file = names::strip_archive_extension(&parsed.file).to_owned();
-            files_by_number.entry((parsed.key.clone(), parsed.number)).or_default().insert(file);
+    let assignments = canvas_lookalikes(&parsed_entries);
+    let mut reread = BTreeSet::new();
+    for ParsedEntry { parsed, entry } in &mut parsed_entries {
+        if parsed.platform == Platform::Canvas && assignments.contains(&parsed.key) {
+            *parsed = platforms::parse_without_canvas(&entry.name, entry.is_folder);
+            reread.insert(names::display_name(&entry.name));
         }
     }
-    // If only some numbers repeat, staff have copied a file of a real download.
-    if files_by_number.values().all(|files| files.len() > 1) {
-        for ParsedEntry { parsed, entry } in &mut parsed_entries {
-            if files_by_number.contains_key(&(parsed.key.clone(), parsed.number)) {
-                *parsed = platforms::parse_without_canvas(&entry.name, entry.is_folder);
-            }
-        }
+    if !reread.is_empty() {
+        notes.push(format!(
+            "{} were read as separate submissions, not as one student's uploads to Canvas.",
+            names::list(&reread)
+        ));
     }
     parsed_entries
 }
 
+/// Returns the keys of the supposed Canvas users that are really assignments, such as `lab_2` in
+/// `lab_2_2026_alice`.
+fn canvas_lookalikes(entries: &[ParsedEntry]) -> BTreeSet<String> {
+    let mut users: BTreeMap<String, Vec<&ParsedEntry>> = BTreeMap::new();
+    for named in entries.iter().filter(|named| named.parsed.platform == Platform::Canvas) {
+        let uploads = users.entry(named.parsed.key.clone()).or_default();
+        if named.entry.is_folder || is_archive(&named.entry) {
+            uploads.push(named);
+        }
+    }
+    let user_count = users.len();
+    users.retain(|_, uploads| is_unlike_canvas(uploads));
+
+    // Unless these are most of the class, staff have copied or unpacked files of a real download.
+    let upload_count: usize = users.values().map(Vec::len).sum();
+    if upload_count <= 2 * (user_count - users.len()) {
+        return BTreeSet::new();
+    }
+    users.into_keys().collect()
+}
+
+/// Returns whether these folders and archives seem to be those of several students. Canvas gives
+/// every file its own number, writes no folders, and rarely has a student with a one-digit number.
+fn is_unlike_canvas(uploads: &[&ParsedEntry]) -> bool {
+    let mut files = BTreeSet::new();
+    let mut numbers = BTreeSet::new();
+    let mut has_lab_number = false;
+    for ParsedEntry { parsed, .. } in uploads {
+        files.insert(names::strip_archive_extension(&parsed.file));
+        numbers.insert(parsed.number);
+        let user = parsed.submitter.identifiers.get(1);
+        has_lab_number |= user.is_some_and(|number| number.trim_start_matches('0').len() <= 1);
+    }
+    let folder_count = uploads.iter().filter(|upload| upload.entry.is_folder).count();
+    files.len() > 1
+        && (numbers.len() < files.len() || folder_count >= layout::MIN_CLASS_SIZE || has_lab_number)
+}
+
 /// Groups the entries by student.
 fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<ParsedEntry>> {
-    let entries = parse_names(entries);
+    let entries = parse_names(entries, notes);
     let affixes = common_affixes(&entries);
     let mut students: BTreeMap<StudentKey, Vec<ParsedEntry>> = BTreeMap::new();
     for ParsedEntry { mut parsed, entry } in entries {
@@ -397,8 +381,9 @@ fn latest_submission(
 /// Returns an entry's pieces. A file gets the name that the student chose, without the platform's
 /// additions.
 fn into_pieces(ParsedEntry { parsed, mut entry }: ParsedEntry) -> Vec<Piece> {
-    if !entry.is_folder && !parsed.file.is_empty() {
-        for piece in &mut entry.pieces {
+    for piece in &mut entry.pieces {
+        piece.upload = Some(entry.name.clone());
+        if !entry.is_folder && !parsed.file.is_empty() {
             piece.name.clone_from(&parsed.file);
         }
     }

@@ -28,6 +28,12 @@ pub(super) fn in_history(
         Err(error) => return vec![Flag::version(cannot_read("the last commit's date", &error))],
     };
     let mut flags = Vec::new();
+    if let Some(branch) = &repository.guessed_branch {
+        flags.push(Flag::version(format!(
+            "The repository has several branches, but no default branch. {} was graded.",
+            display_name(branch)
+        )));
+    }
     if let Some(start) = repository.shallow_commits().map(|boundary| boundary.time).max() {
         let message = format!(
             "The clone is shallow: its history starts on {}. Run `git fetch --unshallow` in it, \

@@ -1,26 +1,25 @@
 //! Finds the level of a class at which the students are.
 //!
 //! The grader may be given one student's work, a class, or a folder or archive around a class. Only
-//! names tell these apart, so a doubtful answer comes with a note. A *candidate* is an entry that
-//! may be a student's. Other files, such as staff's notes, never change the answer.
+//! names tell these apart, so a doubtful answer comes with a note. The first rule that fits decides:
+//!
+//! | the entries | example | are |
+//! |---|---|---|
+//! | are mostly named like the kit's | `raft`, `Cargo.toml` | one student's work |
+//! | have all their code in a *wrapper* around several students | `submissions`, `notes` | around the class |
+//! | are a repository with at most one folder | `.git`, `lab` | one student's work |
+//! | are anything else | `alice`, `bob.zip` | the class |
 
-use super::class_entries::{
-    Entry, children, has_platform_name, inner_entries, is_archive, is_auxiliary, is_metadata,
-    is_repository,
+use super::class_entries::{Entry, has_platform_name, inner_entries, is_repository};
+use super::entry_kinds::{
+    MAX_DEPTH, candidates, contains, has_code, is_download, is_part_of_work, is_upload,
+    is_workspace, other_work, suggests_one_student,
 };
-use super::collect::is_skipped_folder;
 use super::names::{self, display_name};
 use super::numbered::SETTINGS_FILE;
 
-/// How many levels of folders are searched for a class or for code.
-const MAX_DEPTH: usize = 12;
-/// The packages that have lab files.
-const PACKAGES: [&str; 3] = ["raft", "kvserver", "kvclient"];
-/// Other folders that suggest one student's work: those of a package and of a bare repository.
-const WORK_FOLDERS: [&str; 4] = ["src", "core", "objects", "refs"];
-/// Folders that accompany a student's work, but suggest nothing by themselves.
-const KIT_FOLDERS: [&str; 7] =
-    ["labs", "labrpc", "tracecheck", "grading", "tests", "benches", "examples"];
+/// This many folders with code suggest a class. Two may well be a student's work and its backup.
+pub(super) const MIN_CLASS_SIZE: usize = 3;
 /// The files that staff put next to the submissions.
 const CLASS_FILES: [&str; 3] = ["class.csv", "times.csv", "rubric.toml"];
 
@@ -38,44 +37,67 @@ pub(super) fn find_students(entries: Vec<Entry>, notes: &mut Vec<String>) -> Opt
         return None;
     }
 
-    let students = candidates(&entries);
-    if let [wrapper] = students[..]
-        && let Some(mut class) = class_inside(wrapper, MAX_DEPTH)
-    {
-        notes.append(&mut class.notes);
-        if !is_download(&class.entries) {
-            let name = display_name(&wrapper.name);
-            notes.push(format!("{name} was read as the class, not as one student's work."));
-        }
-        class.entries.extend(entries.iter().filter(|entry| !is_candidate(entry)).cloned());
+    if let Some(class) = wrapped_class(&entries, MAX_DEPTH) {
+        notes.extend(class.notes);
         return Some(class.entries);
     }
+    let students = candidates(&entries);
     if students.len() < 2 && is_student_repository(&entries) {
         return None;
     }
 
-    // Next to other students, a download is not opened: one of them could have made it, to hand in
+    // Next to other students, a class is not opened: one of them could have made it, to hand in
     // files under another's name.
-    for entry in students.iter().filter(|entry| !has_platform_name(entry)) {
-        let may_be_class = match class_inside(entry, MAX_DEPTH) {
-            Some(class) => is_download(&class.entries),
-            None => students.len() == 1 && inner_entries(entry, &mut Vec::new()).is_none(),
-        };
-        if may_be_class {
-            notes.push(format!(
-                "{} was read as one student's work. If it contains a class, move the submissions \
-                 out of it, or pass it to `cargo grade run` by itself.",
-                display_name(&entry.name)
-            ));
-        }
+    for entry in students.iter().filter(|entry| may_be_class(entry, students.len())) {
+        notes.push(format!(
+            "{} was read as one student's work. If it contains a class, move the submissions out \
+             of it, or pass it to `cargo grade run` by itself.",
+            display_name(&entry.name)
+        ));
     }
     Some(entries)
+}
+
+/// Returns whether one of `count` supposed students could be a class instead.
+fn may_be_class(entry: &Entry, count: usize) -> bool {
+    if has_platform_name(entry) {
+        return false;
+    }
+    match class_inside(entry, MAX_DEPTH) {
+        Some(class) => is_download(&class.entries) || student_count(&class.entries) >= count,
+        None if count > 1 => false,
+        None => inner_entries(entry, &mut Vec::new())
+            .is_none_or(|inner| !is_single_submission(&inner) && student_count(&inner) > 1),
+    }
 }
 
 /// A class that an export or an archiver has put in a folder or an archive.
 struct NestedClass {
     entries: Vec<Entry>,
     notes: Vec<String>,
+}
+
+/// Returns the class in the wrapper among these entries, together with the other entries.
+fn wrapped_class(entries: &[Entry], levels: usize) -> Option<NestedClass> {
+    let wrapper = possible_wrapper(entries)?;
+    let mut class = class_inside(wrapper, levels)?;
+
+    // Folders without code may be students who have not started, so the class must outnumber them.
+    let count = candidates(entries).len();
+    if count > 1 && student_count(&class.entries) < count.max(MIN_CLASS_SIZE) {
+        return None;
+    }
+    class.entries.extend(entries.iter().filter(|entry| entry.name != wrapper.name).cloned());
+    Some(class)
+}
+
+/// Returns the only candidate, not counting plain folders without code.
+fn possible_wrapper(entries: &[Entry]) -> Option<&Entry> {
+    let mut found = candidates(entries);
+    if found.len() > 1 {
+        found.retain(|entry| !entry.is_folder || has_platform_name(entry) || has_code(entry));
+    }
+    if let [only] = found[..] { Some(only) } else { None }
 }
 
 /// Returns the class inside an entry; `None` if the entry seems to be one student's work.
@@ -89,40 +111,25 @@ fn class_inside(entry: &Entry, levels: usize) -> Option<NestedClass> {
     if is_single_submission(&entries) || is_student_repository(&entries) {
         return None;
     }
-
-    let students = candidates(&entries);
-    if let [only] = students[..]
-        && let Some(class) = class_inside(only, levels - 1)
-    {
+    if let Some(class) = wrapped_class(&entries, levels - 1) {
         return Some(class);
     }
-    let is_class = students.len() > 1 || is_download(&entries);
-    if is_class { Some(NestedClass { entries, notes }) } else { None }
-}
 
-/// Returns whether a platform has named an entry after a student. A download's own name can look
-/// like that too, as in `cs_425_2026_submissions.zip`, but it then has several uploads inside.
-fn is_upload(entry: &Entry) -> bool {
-    if !has_platform_name(entry) {
-        return false;
+    if !is_download(&entries) {
+        if candidates(&entries).len() < 2 {
+            return None;
+        }
+        let name = display_name(&entry.name);
+        notes.push(format!("{name} was read as the class, not as one student's work."));
     }
-    let inner = inner_entries(entry, &mut Vec::new()).unwrap_or_default();
-    !is_download(&inner) || candidates(&inner).len() < 2
+    Some(NestedClass { entries, notes })
 }
 
-fn is_candidate(entry: &Entry) -> bool {
-    !is_auxiliary(entry)
-        && (entry.is_folder || is_metadata(entry) || has_platform_name(entry) || is_archive(entry))
-}
-
-fn candidates(entries: &[Entry]) -> Vec<&Entry> {
-    entries.iter().filter(|entry| is_candidate(entry)).collect()
-}
-
-/// Returns whether these entries come from a platform.
-fn is_download(entries: &[Entry]) -> bool {
-    let is_work = |entry: &Entry| has_platform_name(entry) && has_code(entry, MAX_DEPTH);
-    candidates(entries).into_iter().any(|entry| is_metadata(entry) || is_work(entry))
+/// Counts the entries with code, except for copies that are named after a lab, such as `lab2a`.
+fn student_count(entries: &[Entry]) -> usize {
+    let is_lab =
+        |name: &str| name.to_lowercase().starts_with("lab") && name.len() <= "lab-2a".len();
+    other_work(entries).iter().filter(|entry| !is_lab(&entry.name)).count()
 }
 
 /// Returns whether these entries are the work of one student. The majority decides, so that a stray
@@ -137,8 +144,8 @@ fn is_single_submission(entries: &[Entry]) -> bool {
 
     // A wrapped class counts with all its students.
     let mut other_count = other_work(entries).len();
-    if let [wrapper] = candidates(entries)[..]
-        && other_count == 1
+    if other_count == 1
+        && let Some(wrapper) = possible_wrapper(entries)
     {
         let inner = inner_entries(wrapper, &mut Vec::new()).unwrap_or_default();
         other_count = other_work(&inner).len();
@@ -149,70 +156,13 @@ fn is_single_submission(entries: &[Entry]) -> bool {
     parts.count() >= other_count
 }
 
-fn suggests_one_student(entry: &Entry) -> bool {
-    if entry.is_folder {
-        let is_lab_0 = is_named(entry, &["labs"]) && contains(&children(entry), &["projects"]);
-        is_named(entry, &PACKAGES) || is_named(entry, &WORK_FOLDERS) || is_lab_0
-    } else {
-        is_named(entry, &["cargo.toml"]) || (is_source(entry) && !has_platform_name(entry))
-    }
-}
-
-fn is_part_of_work(entry: &Entry) -> bool {
-    suggests_one_student(entry) || is_named(entry, &KIT_FOLDERS)
-}
-
-/// Returns the entries with code that are not an ordinary part of one student's work.
-fn other_work(entries: &[Entry]) -> Vec<&Entry> {
-    if contains(entries, &[SETTINGS_FILE]) {
-        return Vec::new();
-    }
-    let has_manifest = contains(entries, &["cargo.toml"]);
-    let is_package = |entry: &Entry| {
-        let inner = children(entry);
-        has_manifest && contains(&inner, &["cargo.toml"]) && contains(&inner, &["src"])
-    };
-    let mut others = candidates(entries);
-    others.retain(|entry| {
-        !is_part_of_work(entry) && !is_package(entry) && has_code(entry, MAX_DEPTH)
-    });
-    others
-}
-
-fn is_workspace(entry: &Entry) -> bool {
-    is_repository(entry) || contains(&children(entry), &PACKAGES)
-}
-
-/// Returns whether an entry may contain a student's code.
-fn has_code(entry: &Entry, levels: usize) -> bool {
-    if !entry.is_folder {
-        return is_source(entry) || is_archive(entry);
-    }
-    if levels == 0 || is_skipped_folder(&entry.name) {
-        return false;
-    }
-    is_repository(entry) || children(entry).iter().any(|child| has_code(child, levels - 1))
-}
-
-fn is_source(entry: &Entry) -> bool {
-    let name = names::canonical_name(&entry.name);
-    !name.starts_with('.') && (name.ends_with(".rs") || name.ends_with("raft.py"))
-}
-
 /// Returns whether these entries are one student's repository, although the workspace is not at its
-/// top. Instructors keep classes in repositories too, and those have a class's files, a download or
-/// a student's repository in them.
+/// top. Instructors keep classes in repositories too, and those have a class's files, a download,
+/// a student's repository or the code of several students in them.
 fn is_student_repository(entries: &[Entry]) -> bool {
     contains(entries, &[".git"])
         && !contains(entries, &CLASS_FILES)
         && !is_download(entries)
         && !candidates(entries).into_iter().any(is_repository)
-}
-
-fn is_named(entry: &Entry, names: &[&str]) -> bool {
-    names.iter().any(|name| entry.name.eq_ignore_ascii_case(name))
-}
-
-fn contains(entries: &[Entry], names: &[&str]) -> bool {
-    entries.iter().any(|entry| is_named(entry, names))
+        && student_count(entries) < MIN_CLASS_SIZE
 }

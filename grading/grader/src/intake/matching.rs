@@ -59,6 +59,19 @@ impl Match<'_> {
         names::display_name(&self.candidate.path.join("/"))
     }
 
+    /// Like [`Match::display_path`], but names the upload if another one has the same path.
+    pub(super) fn display_among(&self, matches: &[Match<'_>]) -> String {
+        let Candidate { path, upload, .. } = self.candidate;
+        let mut others = matches.iter().map(|other| other.candidate);
+        let is_ambiguous = others.any(|other| other.path == *path && other.upload != *upload);
+        match upload {
+            Some(name) if is_ambiguous => {
+                format!("{} from {}", self.display_path(), names::display_name(name))
+            }
+            _ => self.display_path(),
+        }
+    }
+
     /// Ranks the matches within a tree: first by the number of matching path components, then by
     /// how many also match in case.
     pub(super) fn rank(&self) -> (usize, usize) {

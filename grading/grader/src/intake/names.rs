@@ -137,6 +137,10 @@ pub(super) struct Ids {
 }
 
 impl Ids {
+    pub(super) fn reserve(&mut self, id: &str) {
+        self.used.insert(id.to_owned());
+    }
+
     /// Assigns a new ID: the first of these words that is unused, or else the first word with a
     /// numeric suffix.
     pub(super) fn assign(&mut self, words: &[&str]) -> String {

@@ -42,6 +42,19 @@ const UPSTREAM_SETTINGS: &str = r"^(branch\..+\.(remote|merge)|remote\..+\.fetch
 /// The last commit of each local and remote branch, by names such as `main` and `origin/main`.
 pub(super) type Branches = BTreeMap<String, String>;
 
+/// The commit that is graded.
+pub(super) struct Head {
+    pub(super) commit: String,
+    /// Its branch, if nothing says which of several is meant.
+    pub(super) guessed_branch: Option<String>,
+}
+
+impl Head {
+    fn at(commit: String) -> Head {
+        Head { commit, guessed_branch: None }
+    }
+}
+
 /// The files that hold a repository's references.
 #[derive(Default)]
 pub(super) struct Refs {
@@ -131,13 +144,13 @@ impl Refs {
             })
         } else {
             self.head_from_files(&branches(&self.refs_from_files()))
-                .is_ok_and(|commit| commit.len() == SHA256_DIGITS)
+                .is_ok_and(|head| head.commit.len() == SHA256_DIGITS)
         };
         Format { is_sha256, is_reftable }
     }
 
     /// Returns the commit that is graded, and the branches.
-    pub(super) fn load(&self, git: &Git) -> Result<(String, Branches), RepositoryError> {
+    pub(super) fn load(&self, git: &Git) -> Result<(Head, Branches), RepositoryError> {
         if !self.is_reftable() {
             let branches = branches(&self.refs_from_files());
             return Ok((self.head_from_files(&branches)?, branches));
@@ -150,14 +163,14 @@ impl Refs {
         // Unlike most commands, this one succeeds if the branch has no commits.
         let head = git.output(&["rev-parse", "--revs-only", "HEAD"])?;
         if let Some(commit) = parse_object_id(&head) {
-            return Ok((commit, branches));
+            return Ok((Head::at(commit), branches));
         }
         // Git takes a table that it cannot parse for an empty one.
-        let commit = default_commit(&branches).map_err(|error| {
+        let head = default_head(&branches).map_err(|error| {
             RepositoryError::Defect(format!("{error}, or git cannot parse its reftables"))
         })?;
-        git.output(&["update-ref", "--no-deref", "HEAD", &commit])?;
-        Ok((commit, branches))
+        git.output(&["update-ref", "--no-deref", "HEAD", &head.commit])?;
+        Ok((head, branches))
     }
 
     /// Copies a stack of reftables under names of our own.
@@ -204,14 +217,14 @@ impl Refs {
     }
 
     /// Returns the checked-out commit or, in a bare repository, the tip of the default branch.
-    fn head_from_files(&self, branches: &Branches) -> Result<String, RepositoryError> {
+    fn head_from_files(&self, branches: &Branches) -> Result<Head, RepositoryError> {
         let head = self.text(&self.own("HEAD"));
         match head.strip_prefix("ref: refs/heads/") {
             Some(branch) => match branches.get(branch) {
-                Some(commit) => Ok(commit.clone()),
-                None => default_commit(branches),
+                Some(commit) => Ok(Head::at(commit.clone())),
+                None => default_head(branches),
             },
-            None => parse_object_id(head).ok_or_else(|| {
+            None => parse_object_id(head).map(Head::at).ok_or_else(|| {
                 RepositoryError::defect("its branch does not point to a valid commit ID")
             }),
         }
@@ -279,7 +292,10 @@ fn branches(refs: &BTreeMap<&str, String>) -> Branches {
         } else if let Some(remote) = name.strip_prefix("refs/remotes/")
             && !remote.ends_with("/HEAD")
         {
-            branches.insert(remote.to_owned(), commit.clone());
+            // As in git, a local branch called `origin/main` has priority for the short name.
+            let is_taken = refs.contains_key(format!("refs/heads/{remote}").as_str());
+            let name = if is_taken { *name } else { remote };
+            branches.insert(name.to_owned(), commit.clone());
         }
     }
     branches
@@ -287,11 +303,16 @@ fn branches(refs: &BTreeMap<&str, String>) -> Branches {
 
 /// Returns the commit to grade if `HEAD` has none. A server's default branch is often `master`
 /// although students push `main`, or the other way round.
-fn default_commit(branches: &Branches) -> Result<String, RepositoryError> {
+fn default_head(branches: &Branches) -> Result<Head, RepositoryError> {
     let names = ["main", "master", "origin/main", "origin/master"];
-    let commit =
-        names.iter().find_map(|name| branches.get(*name)).or_else(|| branches.values().next());
-    commit.cloned().ok_or_else(|| RepositoryError::defect("it contains no commits yet"))
+    if let Some(commit) = names.iter().find_map(|name| branches.get(*name)) {
+        return Ok(Head::at(commit.clone()));
+    }
+    let Some((name, commit)) = branches.first_key_value() else {
+        return Err(RepositoryError::defect("it contains no commits yet"));
+    };
+    let is_guess = branches.values().any(|other| other != commit);
+    Ok(Head { commit: commit.clone(), guessed_branch: is_guess.then(|| name.clone()) })
 }
 
 /// Returns an object ID. Anything that git could interpret as an option is rejected.

@@ -11,7 +11,7 @@ use super::collect::{Anomaly, Collector, FileHandling};
 use super::folder::{Folder, Kind};
 use super::git::{Git, MAX_OUTPUT_BYTES, Process, RepositoryError};
 use super::git_dir;
-use super::refs::{Branches, Refs, parse_object_id};
+use super::refs::{Branches, Head, Refs, parse_object_id};
 use super::submission::{SubmissionTime, TimeSource};
 use jiff::Timestamp;
 use std::collections::BTreeSet;
@@ -35,6 +35,8 @@ pub(super) struct Repository {
     git: Git,
     refs: Refs,
     pub(super) commit: String,
+    /// See [`Head::guessed_branch`].
+    pub(super) guessed_branch: Option<String>,
     pub(super) branches: Branches,
 }
 
@@ -97,8 +99,8 @@ impl Repository {
         let git = Git::new(objects, refs.format(), refs.own_prefix)?;
         // Without this list, git stops at the first commit whose parent has not been cloned.
         git.write("shallow", refs.text("shallow").as_bytes())?;
-        let (commit, branches) = refs.load(&git)?;
-        Ok(Repository { git, refs, commit, branches })
+        let (Head { commit, guessed_branch }, branches) = refs.load(&git)?;
+        Ok(Repository { git, refs, commit, guessed_branch, branches })
     }
 
     pub(super) fn last_commit_time(&self) -> Result<Timestamp> {

@@ -148,6 +148,8 @@ pub(super) struct Piece {
     /// The path in the submission; empty if the folder or archive is the whole submission.
     pub(super) name: String,
     pub(super) location: Location,
+    /// The name of the class's entry that it came from, if there is one.
+    pub(super) upload: Option<String>,
 }
 
 /// The location of a piece.

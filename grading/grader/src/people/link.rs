@@ -71,7 +71,7 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
             let ids = candidates.iter().map(|candidate| candidate.submission.id.clone());
             matches.related.insert(ids.collect());
         }
-        let chosen = choose(candidates, &mut choices);
+        let chosen = choose(person, candidates, &mut choices);
         if let Some(submission) = chosen {
             let submitters = &matches.submitters[&submission.id];
             let is_named_after_team = submitters.len() > submission.submitters.len();
@@ -101,6 +101,7 @@ struct Candidate<'a> {
 
 /// Returns the submission that counts for a student. If there are several, adds a note.
 fn choose<'a>(
+    person: &Person,
     mut candidates: Vec<Candidate<'a>>,
     notes: &mut Vec<String>,
 ) -> Option<&'a Submission> {
@@ -123,10 +124,16 @@ fn choose<'a>(
         if let Some(own) = candidates.iter().rfind(|candidate| candidate.is_own) {
             chosen = own.submission;
         }
-        format!(
-            "it is unclear which was submitted last. Students who submitted are graded on their \
-             own submission, and the rest on {id}"
-        )
+        // A submission that is named after a team is every member's own.
+        if candidates.iter().filter(|candidate| candidate.is_own).count() > 1 {
+            let name = person.display_name();
+            format!("it is unclear which was submitted last. {name} is graded on {}", chosen.id)
+        } else {
+            format!(
+                "it is unclear which was submitted last. Students with one submission in their own \
+                 or their team's name are graded on it, and those with none on {id}"
+            )
+        }
     };
 
     // One note is enough for a whole group.

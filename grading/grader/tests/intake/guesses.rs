@@ -8,7 +8,7 @@ use crate::support::{kit, run_grade};
 use grader::intake::{extract, find};
 
 /// Creates files whose text is their path.
-fn class(paths: &[&str]) -> Fixture {
+pub(super) fn class(paths: &[&str]) -> Fixture {
     Fixture::with_files(&Vec::from_iter(paths.iter().map(|path| (*path, path.as_bytes()))))
 }
 
@@ -135,7 +135,7 @@ fn guesses_about_a_class_are_noted() {
         (&["li-na/x.rs", "li-wei/x.rs", "li-yu/x.rs"][..], "`li-na` was read as `na`"),
         (&["ana/1/x.rs", "ana/2/x.rs"], "`ana` was read as the class"),
         (&["core/x.rs", "ana/x.rs"], "one student's work, including `ana`"),
-        (&["lab_2_1001_ana.zip", "lab_2_1002_bo.zip"], "one student's uploads to Canvas"),
+        (&["cs_425_1001_ana.zip", "cs_425_1002_bo.zip"], "read as one student's uploads to Canvas"),
         (&["submission_metadata.yml", "submission_1/x.rs"], "Cannot read any submitters"),
     ] {
         assert_note(&class(paths).find().notes, expected);

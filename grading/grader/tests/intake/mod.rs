@@ -1,5 +1,6 @@
 //! Tests of `grader::intake` with classes and submissions in temporary folders.
 
+mod added_entries;
 mod class;
 mod guesses;
 mod properties;

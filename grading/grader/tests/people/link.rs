@@ -82,6 +82,7 @@ fn the_last_of_several_submissions_counts() {
         "ambiguous submissions must not be assigned"
     );
     assert_note(&ambiguous_match, "it is unclear which was submitted last");
+    assert_note(&match_class(&["alice/x.rs", "red/x.rs"]), "(Alice Brown) is graded on red");
 }
 
 /// Students choose their GitHub logins and their names in Moodle.

@@ -72,7 +72,7 @@ impl Repository {
 
         let git = Git::new(&clone, self.timeout)?;
         self.record_fetch(&git, started)?;
-        check_out_default_branch(&git)?;
+        check_out_default_branch(&git, &self.name())?;
         std::fs::rename(&clone, &self.folder)
             .with_context(|| format!("cannot create {}", self.folder.display()))
     }
@@ -92,7 +92,7 @@ impl Repository {
         fetched?;
         self.record_fetch(git, started)?;
 
-        check_out_default_branch(git)?;
+        check_out_default_branch(git, &self.name())?;
         if git.run(&["rev-parse", "HEAD"])? == before {
             return Ok("unchanged");
         }
@@ -225,10 +225,13 @@ fn prune_replaced_branches(git: &Git) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn check_out_default_branch(git: &Git) -> anyhow::Result<()> {
+fn check_out_default_branch(git: &Git, clone_name: &str) -> anyhow::Result<()> {
     let listing = git.run(&["ls-remote", "--symref", "origin", "HEAD"])?;
     let head = listing.strip_prefix("ref: refs/heads/").and_then(|rest| rest.split('\t').next());
     let branch = default_branch(git, head.unwrap_or_default())?;
+    if head != Some(&branch) && !["main", "master"].contains(&branch.as_str()) {
+        note!("{clone_name} has no default branch; using `{branch}`, which has the newest commit");
+    }
     let remote = format!("{ORIGIN}{branch}");
 
     // Git cannot have both `lab` and `lab/2`, so a new default branch replaces the old one.
