@@ -6,7 +6,9 @@ use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::member::{Member, Timing, with_unlisted};
 use crate::grades::record::lab;
 use crate::intake::{self, ClassContents, History, Platform, Submission};
-use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late, format_time};
+use crate::people::{
+    LateRule, MatchedClass, MatchedStudent, Person, Rubric, days_late, format_time,
+};
 use crate::text::single_line as one_line;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -136,7 +138,9 @@ pub fn describe_rules(rubric: &Rubric) -> Vec<String> {
     if !rubric.grace.is_zero() {
         lines.push(format!("grace period after each deadline: {:#}", rubric.grace));
     }
-    if let Some(rule) = rubric.late {
+    if rubric.late == Some(LateRule::NOT_ACCEPTED) {
+        lines.push("late: not accepted".to_owned());
+    } else if let Some(rule) = rubric.late {
         lines.push(format!("late: {}", String::from(rule)));
     }
     if let Some(days) = rubric.late_days {
@@ -166,7 +170,7 @@ fn describe(submission: &Submission, student_files: &StudentFiles, rubric: &Rubr
     });
     let late = if submission.marked_late { ", late" } else { "" };
     let files = match (&extracted.review_reason, extracted.files.len()) {
-        (Some(reason), _) => format!("held: {reason}"),
+        (Some(reason), _) => format!("held: {}", reason.trim_end_matches('.')),
         (None, 1) => "1 file".to_owned(),
         (None, count) => format!("{count} files"),
     };

@@ -10,6 +10,9 @@ use crate::intake::{Identity, Platform};
 use crate::naming::{fuzzy_key, normalize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The characters between the words of a submission's name.
+const SEPARATORS: [char; 3] = ['-', '_', ' '];
+
 /// A set of people, identified by their list indexes.
 pub(super) type People = BTreeSet<usize>;
 /// A map from a normalized word to the people it identifies.
@@ -106,12 +109,14 @@ impl Index {
             return Ok(People::new());
         };
 
-        // A whole name outweighs its end: `team-1` is a team, even if a student has the ID `1`.
+        // The prefix that all names share may include the start of the teams' names: `lab2-team-1`
+        // is the work of `team-1`, even if a student has the ID `1`.
         if let Platform::Plain | Platform::GitHub = platform
-            && let [_, .., whole] = &identity.identifiers[..]
-            && file_names.groups.contains_key(&file_name_form(platform, whole))
+            && let [short, whole] = &identity.identifiers[..]
+            && let Some(team) = longer_names(short, whole)
+                .find(|name| file_names.groups.contains_key(&file_name_form(platform, name)))
         {
-            let identifiers = vec![whole.clone(), file_name_form(platform, whole)];
+            let identifiers = vec![team.to_owned(), file_name_form(platform, team)];
             return self.find_group(file_names, &Identity { identifiers });
         }
 
@@ -205,7 +210,7 @@ impl Index {
         for (login, people) in self.ids.iter().chain(&self.logins) {
             if login.len() >= MIN_LOGIN_BYTES
                 && let Some(prefix) = word.strip_suffix(login.as_str())
-                && prefix.ends_with(['-', '_', ' '])
+                && prefix.ends_with(SEPARATORS)
             {
                 prefixes.push((prefix.to_owned(), people));
             }
@@ -236,6 +241,13 @@ impl Index {
 /// Returns the person in a set of exactly one.
 pub(super) fn only(people: &People) -> Option<usize> {
     people.first().copied().filter(|_| people.len() == 1)
+}
+
+/// Returns `whole`, and then each of its suffixes that starts at a word before `short`.
+fn longer_names<'a>(short: &str, whole: &'a str) -> impl Iterator<Item = &'a str> {
+    let prefix = whole.strip_suffix(short).unwrap_or_default().trim_end_matches(SEPARATORS);
+    let suffixes = prefix.match_indices(SEPARATORS).map(|(index, _)| &whole[index + 1..]);
+    std::iter::once(whole).chain(suffixes)
 }
 
 fn add(map: &mut PeopleByWord, word: String, index: usize) {

@@ -15,17 +15,21 @@ const TITLES: [&str; 4] = ["points", "mark", "marks", "score"];
 
 /// A row that has a mark.
 #[derive(Debug)]
-pub(crate) struct Mark {
-    pub(crate) line: u64,
+pub struct Mark {
+    /// The line on which the row starts, counted from 1.
+    pub line: u64,
     /// The student, as far as the row describes them.
-    pub(crate) person: Person,
-    pub(crate) points: f64,
+    pub person: Person,
+    /// The points to add; negative to deduct.
+    pub points: f64,
 }
 
 impl Mark {
-    /// Reads the marks for a part, and prints notes on skipped rows. Errors
-    /// name the file and the line.
-    pub(crate) fn load(path: &Path, part: &str) -> anyhow::Result<Vec<Mark>> {
+    /// Reads the marks for a part, and prints notes on skipped rows.
+    ///
+    /// # Errors
+    /// Returns an error with the file name and line number if the file cannot be read or parsed.
+    pub fn load(path: &Path, part: &str) -> anyhow::Result<Vec<Mark>> {
         let (text, name) = starter::course::read_file(path)?;
         let mut notes = Notes::default();
         let marks = parse(&text, part, &mut notes).map_err(|error| anyhow!("{name}{error:#}"))?;

@@ -38,7 +38,7 @@ pub(crate) use index::Index;
 pub use late::Lateness;
 pub(crate) use late::{add_days, days_late, format_time, is_before_last_day};
 pub use link::{MatchedClass, MatchedStudent, link};
-pub(crate) use marks::Mark;
+pub use marks::Mark;
 pub use notes::Notes;
 pub use person::{Extension, Length, Person, Standing};
 pub use starter::course::{LastDay, LateRule, Rubric};

@@ -1,8 +1,9 @@
 //! `times.csv`: when each student handed in, as a platform exports it.
 //!
-//! Invariant: a row belongs to at most one student, and a name never overrides an ID.
+//! Invariant: a row belongs to at most one student, and a note names each time that is not used.
 
 use super::cells;
+use super::columns::Field;
 use super::index::{Index, only};
 use super::link::MatchedClass;
 use super::notes::Notes;
@@ -48,6 +49,8 @@ pub struct Times {
 #[derive(Clone, Debug)]
 struct Entry {
     person: Person,
+    /// Whether the person's ID is only the start of their email address, because the row has none.
+    is_id_from_email: bool,
     /// The times of their attempts; empty if they have not handed in.
     times: BTreeSet<Timestamp>,
 }
@@ -104,7 +107,15 @@ impl Times {
         let mut without_time = Vec::new();
         for (person, row) in table.people(&mut notes)? {
             let key = [&person.id, &person.email, &person.name].map(|word| normalize(word));
-            let entry = entries.entry(key).or_insert(Entry { person, times: BTreeSet::new() });
+            let has_id_in = |field| table.columns.cells(field, row).any(|cell| cell == person.id);
+            let is_id_from_email = person.id == person.email_login()
+                && !has_id_in(Field::Id)
+                && !has_id_in(Field::Login);
+            let entry = entries.entry(key).or_insert(Entry {
+                person,
+                is_id_from_email,
+                times: BTreeSet::new(),
+            });
             let cell = cells::clean(row.get(column).unwrap_or_default());
             if has_digits(&cell) {
                 let line = line_of(row);
@@ -138,7 +149,8 @@ impl Times {
             let mut found = BTreeSet::new();
             for (position, (entry, owner)) in self.entries.iter().zip(&owners).enumerate() {
                 let is_theirs = owner.student().is_some_and(|student| students.contains(&student));
-                if entry.has_number_of(submission) && (is_theirs || owner.student().is_none()) {
+                let may_be_theirs = is_theirs || students.is_empty() || owner.student().is_none();
+                if may_be_theirs && entry.has_number_of(submission) {
                     found.insert(position);
                 } else if is_theirs {
                     found.insert(position);
@@ -196,7 +208,7 @@ impl Times {
         let mut unused = Vec::new();
         let mut repeated = Vec::new();
         let mut seen = BTreeSet::new();
-        for (position, Entry { person, times }) in self.entries.iter().enumerate() {
+        for (position, Entry { person, times, .. }) in self.entries.iter().enumerate() {
             if times.is_empty() {
                 continue;
             }
@@ -227,10 +239,11 @@ impl Entry {
             return Owner::ById(student);
         }
 
-        // An ID that stands in for a missing one proves nothing. Nor does one next to another
-        // student's name: the two lists may number people differently.
+        // The start of an unknown address proves nothing. Nor does an ID next to another student's
+        // name: the two lists may number people differently.
         let namesakes = class.by_name(name);
-        for id in [id].into_iter().chain(other_ids).filter(|id| *id != login && *id != name) {
+        let own_id = if self.is_id_from_email { None } else { Some(id) };
+        for id in own_id.into_iter().chain(other_ids) {
             if let Some(student) = class.resolve_id(id).and_then(only)
                 && namesakes.is_none_or(|namesakes| namesakes.contains(&student))
             {

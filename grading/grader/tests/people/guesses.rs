@@ -122,6 +122,9 @@ fn a_partial_match_of_a_platforms_name_has_a_note() {
 fn students_are_found_by_all_that_the_list_says() {
     for (list, words, expected) in [
         ("id,group\n1,Team 2\n2,Team 1", &["1", "team-1"][..], "- 1"),
+        ("id,group\n1,team-2\n2,team-1", &["1", "lab2-team-1"], "- 1"),
+        ("id,group\na,Group 7\nb,Group 7", &["7", "lab-2-raft-group-7"], "7 7"),
+        ("id,group\nana,\nb,ana", &["ana", "lab2-ana"], "ana -"),
         ("id,group\n1,g_2\n2,g_1", &["2", "g_2"], "2 -"),
         ("OrgDefinedId,Username,Last Name\n#17,#ana,Frost", &["ana"], "ana"),
         ("id,Name,Vorname\n1,Meier,Ana\n2,Meier,Ben", &["Ben Meier"], "- ben-meier"),
@@ -155,12 +158,18 @@ fn nobody_gets_another_students_time() {
         ("id,submitted,time\n1,yes,#1\n2,no,", [1, 0], "the column `time` is read"),
         ("id,time\n1,yesterday\n2,#9", [0, 9], "no time in line 2"),
         ("id,email,time\n1,,#1\n,al@x.edu,#2", [2, 0], "several attempts"),
+        ("id,email,time\n1,,#1\n1,1@mail.edu,#2", [2, 0], "several attempts"),
+        ("student,time\n1,#2\nAna,#1", [2, 0], "no submission for Ana"),
         ("id,time\n1,3/10/2026 9:00\n2,13/10/2026 9:00", [3, 13], "day first"),
     ] {
         let (days, notes) = days(list, times, folders("1 2"));
         assert_eq!(days, expected, "{times}");
         assert_note(&notes, note);
     }
+
+    // Moodle's number also gives a time to a folder whose name is not in the class list.
+    let times = "identifier,email,time\nParticipant 70,al@x.edu,#9";
+    assert_eq!(days(list, times, vec![from(Platform::Moodle, &["Annie", "70"])]).0, [9]);
 
     // Each of a team's submissions has its own time, whichever seemed to be the newest.
     let mut submissions = folders("a b");

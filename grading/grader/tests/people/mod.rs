@@ -5,6 +5,7 @@ mod class_list;
 mod guesses;
 mod late;
 mod link;
+mod marks;
 mod rubric;
 mod standing;
 
