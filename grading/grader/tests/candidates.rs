@@ -48,6 +48,12 @@ impl Course {
         self.git(day, "commit -qm work");
     }
 
+    fn release_solution(&self) {
+        let mut state = RunState::default();
+        state.solved = Some("lab2a".to_owned());
+        state.save(&self.store).expect("it is writable");
+    }
+
     /// Records a fetch in the past.
     fn fetch_on(&self, day: &str) {
         let url = self.folder.path().join("server").display().to_string();
@@ -73,6 +79,10 @@ impl Course {
     fn clone_and_run(&self) -> Row {
         let (code, output) = run_grade(self.folder.path(), &["clone"]);
         assert_eq!(code, Some(0), "{output}");
+        self.run_class()
+    }
+
+    fn run_class(&self) -> Row {
         let mut class = intake::find(&self.folder.path().join("class")).expect("it is readable");
         assert_eq!(class.submissions.len(), 1);
         self.run(class.submissions.remove(0)).expect("the run succeeds")
@@ -97,11 +107,12 @@ impl Course {
         let rubric = &Rubric::parse(&rules, &[listed_test("lab2a_0x", 1)])?;
         let parts = &["lab2a".to_owned()];
         backdated::correct_time(&mut submission, store, student_files)?;
+        let extracted = submission.inspect(student_files);
         let class = std::slice::from_ref(&submission);
         Gradebook::save_class(store, rubric, &people::link(None, class), class, parts)?;
 
         let members: &Vec<Member> = &store.read_json("people.json")?.unwrap_or_default();
-        let newest = self.results(&intake::extract(&submission, student_files).files);
+        let newest = self.results(&extracted.files);
         let is_solution = &is_solution;
         Candidates { store, rubric, members, student_files, released: parts, is_solution }
             .update_attempts(&submission, &newest, &|source, _, _| match source {
@@ -128,10 +139,12 @@ pub(crate) fn the_points_of_a_backdated_commit_wait_for_a_decision() {
     course.commit("09-30", "++++++++");
     assert_grade(&course.clone_and_run(), 3.0, "would raise the total by 5.");
 
+    // A copy of the clone may lack the hidden folder.
+    std::fs::remove_dir_all(course.folder.path().join("class/.fetches")).expect("it exists");
+    assert_grade(&course.run_class(), 3.0, "would raise the total by 5.");
+
     // An assistant with a new clone sees the same, also below a later commit.
-    for folder in ["class/ana", "class/.fetches"] {
-        std::fs::remove_dir_all(course.folder.path().join(folder)).expect("it exists");
-    }
+    std::fs::remove_dir_all(course.folder.path().join("class/ana")).expect("it exists");
     course.commit("12-01", "++++++++ Lab 3");
     assert_grade(&course.clone_and_run(), 3.0, "would raise the total by 5.");
 
@@ -153,7 +166,9 @@ pub(crate) fn only_the_points_that_depend_on_a_date_wait() {
         let course = Course::new(rules);
         course.fetch_on(fetch);
         course.commit(dated, "++++++++");
-        assert_grade(&course.clone_and_run(), points, question);
+        let row = course.clone_and_run();
+        assert_grade(&row, points, question);
+        assert_eq!(row.remarks().concat().contains("Staff will decide"), !question.is_empty());
     }
 
     // A commit that was on another branch has been pushed.
@@ -165,6 +180,36 @@ pub(crate) fn only_the_points_that_depend_on_a_date_wait() {
     course.clone_and_run();
     course.git("10-09", "merge -q fix");
     assert_grade(&course.clone_and_run(), 8.0, "");
+}
+
+pub(crate) fn a_fetch_that_is_shared_later_needs_a_decision() {
+    let course = Course::new(RULES);
+    course.fetch_on("10-03");
+    let record = course.folder.path().join("class/.fetches/ana.json");
+    let elsewhere = course.folder.path().join("ana.json");
+    std::fs::rename(&record, &elsewhere).expect("it exists");
+    course.commit("09-30", "++++++++");
+    assert_grade(&course.clone_and_run(), 8.0, "");
+
+    std::fs::rename(&elsewhere, &record).expect("it exists");
+    assert_grade(&course.clone_and_run(), 8.0, "would lower lab2a from 8 to 6 points.");
+}
+
+pub(crate) fn a_guess_about_an_earlier_commit_needs_a_decision() {
+    // The guess matters whether that commit counts or loses.
+    for (day, points) in [("10-20", 3.0), ("10-02", 7.0)] {
+        let course = Course::new(RULES);
+        course.folder.add("server/new/election.rs", b"// ++++++++");
+        course.commit("09-30", "+++");
+        course.git(day, "rm -qr new");
+        course.commit(day, "++++++++");
+        let flags = course.clone_and_run().flag_messages();
+        assert!(flags.len() == 1 && flags[0].contains("new/election.rs"), "{flags:?}");
+        assert_eq!(course.run_class().flag_messages(), flags);
+
+        assert_eq!(run_grade(course.folder.path(), &["choose", "ana", "lab2a"]).0, Some(0));
+        assert_grade(&course.run_class(), points, "");
+    }
 }
 
 pub(crate) fn an_upload_remains_a_candidate() {
@@ -185,11 +230,17 @@ pub(crate) fn own_work_replaces_a_copy_of_the_solution() {
     // A rebase gives commits the same date.
     for (rules, day) in [("", "09-29"), (RULES, "09-30")] {
         let course = Course::new(rules);
-        let mut state = RunState::default();
-        state.solved = Some("lab2a".to_owned());
-        state.save(&course.store).expect("it is writable");
+        course.release_solution();
         course.commit(day, "++++");
         course.commit("09-30", "++++++++++ copy");
         assert_grade(&course.clone_and_run(), 4.0, "it earns 10 points.");
     }
+
+    // Only the ledger has a copy that was replaced before the release.
+    let course = Course::new("");
+    course.commit("09-29", "++++++++++ copy");
+    course.clone_and_run();
+    course.commit("09-30", "++++");
+    course.release_solution();
+    assert_grade(&course.clone_and_run(), 10.0, "matches the released solution.");
 }

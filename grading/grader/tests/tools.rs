@@ -15,6 +15,8 @@ fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![
         candidates::the_points_of_a_backdated_commit_wait_for_a_decision,
         candidates::only_the_points_that_depend_on_a_date_wait,
+        candidates::a_fetch_that_is_shared_later_needs_a_decision,
+        candidates::a_guess_about_an_earlier_commit_needs_a_decision,
         candidates::an_upload_remains_a_candidate,
         candidates::own_work_replaces_a_copy_of_the_solution,
         clone::repositories_are_cloned_and_updated_whatever_their_branch,

@@ -116,11 +116,15 @@ fn dismiss_flags(store: &Store, student: &Student, row: &Row) -> Result<(), CliE
         let mut flags: Vec<Flag> =
             owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
 
-        // The flags of backdated commits are calculated with the grades.
+        // The flags of backdated and earlier commits are calculated with the grades.
         let choices = Choices::load(store)?;
         let known =
             row.member.flags.get(part).into_iter().flatten().chain(choices.dismissed(id, part));
-        flags.extend(known.filter(|flag| matches!(flag.concern, Concern::Backdated(_))).cloned());
+        flags.extend(
+            known
+                .filter(|flag| matches!(flag.concern, Concern::Backdated(_) | Concern::Version))
+                .cloned(),
+        );
 
         if choices.version(id, part).is_some() {
             allow_lower_points(store, id, part)?;

@@ -142,13 +142,23 @@ impl<'a> Run<'a> {
         member.replaced.extend(member.submission.replace(id.clone()));
 
         // Results that have never counted for anybody are the student's own.
-        let mut assigned = self.previous.iter().flat_map(Member::submissions);
-        if old.submission.is_none() && assigned.all(|other| other != id) {
+        let mut owners = Vec::from_iter(self.previous);
+        owners.retain(|other| other.submissions().any(|submission| submission == id));
+        if old.submission.is_none() && owners.is_empty() {
             return;
         }
+
+        // So are those of a submission that matched nobody, where the student has no others.
+        let was_unlisted = |owner: &Member| owner.id == *id && !self.ids.contains(id);
         for part in old.submissions().chain([id]).flat_map(|id| self.graded_parts(id)) {
-            let counted = old.submission_for(part);
-            member.assign(part, counted.filter(|id| self.graded_parts(id).contains(part)));
+            let counted =
+                old.submission_for(part).filter(|id| self.graded_parts(id).contains(part));
+            match owners[..] {
+                [owner] if counted.is_none() && was_unlisted(owner) => {
+                    member.copy_part(owner, part)
+                }
+                _ => member.assign(part, counted),
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::grades::record::Student;
 use crate::grades::store::Store;
-use crate::intake::SubmissionTime;
+use crate::intake::{Flag, SubmissionTime};
 use jiff::Timestamp;
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
@@ -18,12 +18,15 @@ pub struct Attempt {
     /// The fetch that lacked this commit, if it is [backdated](super::backdated).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_at: Option<Timestamp>,
+    /// The guesses about which files the student meant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub flags: Vec<Flag>,
 }
 
 impl Attempt {
-    /// Creates an attempt whose time is not in doubt.
+    /// Creates an attempt whose time and files are not in doubt.
     pub fn new(submitted: SubmissionTime, results: Student) -> Attempt {
-        Attempt { submitted, results, missing_at: None }
+        Attempt { submitted, results, missing_at: None, flags: Vec::new() }
     }
 }
 

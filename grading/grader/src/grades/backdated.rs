@@ -20,10 +20,8 @@ const DIR: &str = "fetches";
 impl Store {
     /// Returns the fetches of a submission: those of its clone, and those that earlier runs stored.
     pub(crate) fn fetches(&self, submission: &Submission) -> Result<Option<Fetches>, CliError> {
-        let Some(mut fetches) = Fetches::of(submission)? else { return Ok(None) };
-        fetches
-            .merge(self.read_json(&format!("{DIR}/{}.json", submission.id))?.unwrap_or_default());
-        Ok(Some(fetches))
+        let shared = self.read_json(&format!("{DIR}/{}.json", submission.id))?;
+        Ok(Fetches::of(submission, shared)?)
     }
 
     pub(crate) fn save_fetches(&self, id: &str, fetches: &Fetches) -> Result<(), CliError> {
@@ -76,9 +74,15 @@ pub(super) fn add_flags(
     let zone = row.rubric.time_zone();
     for (part, timing) in &as_dated.member.timing {
         let Some(id) = as_dated.member.submission_for(part) else { continue };
-        let mut versions = attempts.get(id).into_iter().flatten();
-        let counted =
-            versions.find(|version| timing.submitted.as_ref() == Some(&version.submitted));
+        if as_dated.points(part) == row.points(part)
+            && as_dated.used_late_days(part) == row.used_late_days(part)
+        {
+            continue;
+        }
+        let counted = attempts.get(id).into_iter().flatten().find(|version| {
+            timing.submitted.as_ref() == Some(&version.submitted)
+                && version.results.parts.contains_key(part)
+        });
         let Some(Attempt { submitted, missing_at: Some(fetch), .. }) = counted else { continue };
 
         let commit = submitted.commit.clone().unwrap_or_default();

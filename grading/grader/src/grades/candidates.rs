@@ -5,12 +5,13 @@ use crate::grades::attempts::Attempt;
 use crate::grades::earlier::grade_versions_and_own_work;
 use crate::grades::member::Member;
 use crate::grades::record::{PartResult, Student};
-use crate::grades::store::Store;
+use crate::grades::store::{Store, hash};
 use crate::intake::{ExtractedFiles, Flag, History, Submission, SubmissionTime, TimeSource};
 use crate::people::Rubric;
 use labs::error::CliError;
 use labs::files::Files;
 use labs::student_files::StudentFiles;
+use std::collections::BTreeMap;
 
 /// Where the files of a version come from.
 pub enum Source<'a> {
@@ -49,6 +50,12 @@ struct Versions {
     stored: Vec<Attempt>,
 }
 
+impl Versions {
+    fn stored_at(&self, version: &SubmissionTime) -> Option<&Attempt> {
+        self.stored.iter().find(|attempt| attempt.submitted == *version)
+    }
+}
+
 impl Candidates<'_> {
     /// Tests the versions that may count instead of the `newest`, and replaces the stored attempts
     /// at its parts.
@@ -63,7 +70,13 @@ impl Candidates<'_> {
     ) -> Result<(), CliError> {
         // Keep the stored attempts for a later run that has the times again.
         let Some(submitted) = submission.submitted() else { return Ok(()) };
-        let newest = Attempt::new(submitted, newest.clone());
+        let mut newest = Attempt::new(submitted, newest.clone());
+        // The flags about files are those that are also notes.
+        let mut flags = submission.flags.clone();
+        flags.retain(|flag| {
+            first_result(&newest).is_some_and(|result| result.notes.contains(&flag.message))
+        });
+        newest.flags = flags;
         let mut attempts = self.store.attempts(&submission.id)?;
         let graded = self.grade_earlier(submission, &newest, &attempts, test)?;
 
@@ -95,9 +108,18 @@ impl Candidates<'_> {
         };
         self.store.save_fetches(&submission.id, &fetches)?;
 
+        // A run that did not know these fetches may have believed a commit's date.
+        let mut backdated = versions.lines.concat();
+        backdated.retain(|commit| fetches.missing_at(commit).is_some());
+        if let Some(history) = &versions.history {
+            versions
+                .stored
+                .retain(|old| !backdated.iter().any(|commit| self.is_commit(old, commit, history)));
+        }
+
         // Select with the commits' own dates, to find out what depends on backdated ones.
         let mut attempts = Vec::new();
-        if versions.lines.iter().flatten().any(|commit| fetches.missing_at(commit).is_some()) {
+        if !backdated.is_empty() {
             attempts = self.select(&versions, newest, &mut cached, test)?;
             attempts.retain_mut(|attempt| {
                 attempt.missing_at = fetches.missing_at(&attempt.submitted);
@@ -110,6 +132,17 @@ impl Candidates<'_> {
         }
         attempts.extend(self.select(&versions, newest, &mut cached, test)?);
         Ok(attempts)
+    }
+
+    /// Returns whether an attempt has a commit's date and files. One that was the newest has no ID.
+    fn is_commit(&self, attempt: &Attempt, commit: &SubmissionTime, history: &History) -> bool {
+        let (Some(result), Some(id)) = (first_result(attempt), &commit.commit) else {
+            return false;
+        };
+        attempt.submitted.time == commit.time
+            && history
+                .lab_files(id, self.student_files)
+                .is_ok_and(|files| hash(&files) == result.files)
     }
 
     fn read_commits(&self, submission: &Submission) -> Result<Versions, CliError> {
@@ -143,8 +176,12 @@ impl Candidates<'_> {
             line.extend(versions.stored.iter().map(|attempt| attempt.submitted.clone()));
         }
 
-        let grade = |version: &SubmissionTime, parts: &[String]| {
+        let mut commit_flags = BTreeMap::new();
+        let grade = |version: &SubmissionTime, parts: &[String]| -> Result<_, CliError> {
             let Some(source) = self.source(versions, version) else { return Ok(None) };
+            if let Source::Commit(files) = &source {
+                commit_flags.insert(version.commit.clone(), files.flags.clone());
+            }
             let results = test(source, parts, cached)?;
             cached.push(results.clone());
             Ok(Some(results))
@@ -155,16 +192,24 @@ impl Candidates<'_> {
                     .files(versions, newest, version)
                     .is_some_and(|files| (self.is_solution)(part, &files))
         };
-        grade_versions_and_own_work(self.rubric, self.members, newest, &lines, is_copy, grade)
+        let mut attempts =
+            grade_versions_and_own_work(self.rubric, self.members, newest, &lines, is_copy, grade)?;
+
+        for Attempt { submitted, flags, .. } in &mut attempts {
+            let stored = versions.stored_at(submitted).map(|old| &old.flags);
+            *flags = commit_flags.get(&submitted.commit).or(stored).cloned().unwrap_or_default();
+        }
+        Ok(attempts)
     }
 
-    /// Finds the files of an earlier version, in a stored attempt or else in its commit.
+    /// Finds the files of an earlier version, in its commit or else in a stored attempt.
     fn source<'v>(&self, versions: &'v Versions, version: &SubmissionTime) -> Option<Source<'v>> {
-        let attempt = versions.stored.iter().find(|attempt| attempt.submitted == *version);
-        let stored = attempt.and_then(first_result);
+        let stored = versions.stored_at(version).and_then(first_result);
 
-        // If tests were not graded, read the commit again. Git may succeed this time.
-        if stored.is_none_or(PartResult::has_ungraded_tests)
+        // Read the commit again, because git or an older kit may have missed files. After a force
+        // push it may be gone, so then try only if tests were not graded.
+        let is_in_history = versions.lines.iter().any(|line| line.contains(version));
+        if (is_in_history || stored.is_none_or(PartResult::has_ungraded_tests))
             && let (Some(history), Some(commit)) = (&versions.history, &version.commit)
             && let Some(files) = history.graded_files(commit, self.student_files)
         {

@@ -77,9 +77,9 @@ impl<'a> Deadlines<'a> {
     /// one. `spared` is the most that later parts could gain if this part took their caps.
     fn may_improve(&self, time: Timestamp, earlier: &Outcome, spared: f64) -> bool {
         let Points { points, max, .. } = earlier.points;
-        // Neither a cap nor late days can be priced without the other parts.
+        // The earlier version may be forfeited to save its late days.
         let is_late = self.due.first().is_some_and(|due| earlier.time > *due);
-        if spared > 0.0 && (earlier.cap_cost.is_some() || (is_late && self.budget > 0)) {
+        if spared > 0.0 && is_late && self.budget > 0 {
             return true;
         }
         if points >= max && spared == 0.0 {

@@ -11,7 +11,7 @@ use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab
 pub use crate::grades::row::Row;
 use crate::grades::store::Store;
 use crate::grades::{assignment, late_days};
-use crate::intake::Submission;
+use crate::intake::{Concern, Submission, TimeSource};
 use crate::people::{Adjustment, Lateness, MatchedClass, Rubric, format_time};
 use labs::error::CliError;
 use std::collections::BTreeSet;
@@ -154,6 +154,7 @@ impl Row {
     /// Returns one-sentence notes about deadlines, adjustments, and why the grade may change.
     pub(crate) fn policy_remarks(&self) -> Vec<String> {
         let mut remarks = self.version_remarks();
+        remarks.extend(self.backdating_remarks());
         remarks.extend(self.member.standing.excuse());
         remarks.extend(self.lateness());
         for adjustment in &self.adjustments {
@@ -185,6 +186,30 @@ impl Row {
 
         for part in self.kept.keys().filter(|part| self.student.parts.contains_key(*part)) {
             remarks.push(format!("For {part}, the work that was graded earlier still counts."));
+        }
+        remarks
+    }
+
+    /// Returns a note for each part in which a commit does not count with its own date.
+    fn backdating_remarks(&self) -> Vec<String> {
+        let mut remarks = Vec::new();
+        for part in self.student.parts.keys() {
+            let Some(Timing { submitted: Some(submitted), .. }) = self.member.timing.get(part)
+            else {
+                continue;
+            };
+            let mut flags = self.member.flags.get(part).into_iter().flatten();
+            let outcome = if flags.any(|flag| matches!(flag.concern, Concern::Backdated(_))) {
+                "Staff will decide whether its date counts."
+            } else if submitted.source == TimeSource::Fetch {
+                "It counts as handed in at that fetch."
+            } else {
+                continue;
+            };
+            remarks.push(format!(
+                "For {part}, a commit had not been pushed when staff fetched the repository, \
+                 although it has an earlier date. {outcome}"
+            ));
         }
         remarks
     }

@@ -9,7 +9,7 @@
 use crate::grades::decisions::Decisions;
 use crate::grades::member::{Member, Timing};
 use crate::grades::record::{PartResult, Seeds, Status, Student, TestResult, format_points};
-use crate::grades::released::{self, Releases};
+use crate::grades::released::Releases;
 use crate::grades::row::{Entry, Kept, Row};
 use crate::grades::run_state::{self, RunState};
 use crate::intake::{Concern, Flag};
@@ -95,7 +95,7 @@ impl<'a> Alternatives<'a> {
             let seeds = state.conditions(part).unwrap_or(conditions).seeds;
             if let Some(newest) = newest
                 && newest.files == entry.result.files
-                && !released::is_withheld(newest)
+                && !newest.is_withheld()
             {
                 let kept = Kept { seeds, is_stale: false };
                 recorded.insert(part, RecordedPart { result: newest.clone(), kept });
@@ -191,7 +191,7 @@ impl<'a> Alternatives<'a> {
         }
         let cause = describe_change(self.current, row, part);
         let mut message = format!("{cause}, which would lower {}.", losses.join(" and "));
-        if releases.is_match(part, &entry.result) && !newest.is_some_and(released::is_withheld) {
+        if releases.is_match(part, &entry.result) && !newest.is_some_and(PartResult::is_withheld) {
             message += " The earlier work matches the released solution.";
         }
         let gain = without.total().points - row.total().points;
@@ -303,7 +303,7 @@ fn describe_change(current: &Row, kept: &Row, part: &str) -> String {
         current.member.submission_for(part).filter(|id| **id != entry.submission);
     if let Some(id) = other_submission {
         format!("The student's submission is now {id} instead of {}", entry.submission)
-    } else if released::is_withheld(result) {
+    } else if result.is_withheld() {
         "The code matches the released solution".to_owned()
     } else if has_less_time {
         "The class list now gives the student less time".to_owned()

@@ -11,8 +11,7 @@
 //! - Rejected: storing points as a minimum, which secret seeds could never correct.
 
 use crate::grades::member::Member;
-use crate::grades::record::Student;
-use crate::grades::released;
+use crate::grades::record::{PartResult, Student};
 use crate::grades::row::{Entries, Entry, Row};
 use crate::grades::run_state::{RunState, is_pending};
 use crate::grades::store::Store;
@@ -45,7 +44,13 @@ impl Ledger {
         self.0.get(&member.id).cloned().unwrap_or_default()
     }
 
-    /// Gives each student with a new ID the entries of their former one.
+    /// Returns the part and the results of every entry.
+    pub(super) fn into_results(self) -> impl Iterator<Item = (String, PartResult)> {
+        self.0.into_values().flatten().map(|(part, entry)| (part, entry.result))
+    }
+
+    /// Gives each student with a new ID the entries of their former one. A student who returns to an
+    /// ID keeps its entries, because the former ID may be that of a whole team.
     pub(super) fn carry_over(
         store: &Store,
         former_ids: &BTreeMap<&String, &String>,
@@ -55,9 +60,9 @@ impl Ledger {
         }
         let mut ledger = Ledger::load(store)?;
         for (&id, &former_id) in former_ids {
-            if let Some(entries) = ledger.0.get(former_id).cloned() {
-                ledger.0.insert(id.clone(), entries);
-            }
+            let mut entries = ledger.0.get(former_id).cloned().unwrap_or_default();
+            entries.extend(ledger.0.remove(id).unwrap_or_default());
+            ledger.0.insert(id.clone(), entries);
         }
         ledger.save(store)
     }
@@ -73,7 +78,7 @@ impl Ledger {
             let mut entries = row.entries.clone();
             let versions = stored_versions(store, &row.member)?;
             for (part, result) in &row.student.parts {
-                let needs_review = result.has_ungraded_tests() || released::is_withheld(result);
+                let needs_review = result.has_ungraded_tests() || result.is_withheld();
                 if needs_review || unfinished.contains(part) {
                     continue;
                 }

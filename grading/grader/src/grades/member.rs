@@ -178,6 +178,22 @@ impl Member {
         }
     }
 
+    /// Copies which submission counts for a part, when it was handed in, and its flags.
+    pub(crate) fn copy_part(&mut self, source: &Member, part: &str) {
+        fn copy<T: Clone>(from: &BTreeMap<String, T>, to: &mut BTreeMap<String, T>, part: &str) {
+            match from.get(part) {
+                Some(value) => to.insert(part.to_owned(), value.clone()),
+                None => to.remove(part),
+            };
+        }
+        self.assign(part, source.submission_for(part));
+        self.replaced.extend(source.replaced.clone());
+        copy(&source.late, &mut self.late, part);
+        copy(&source.due, &mut self.due, part);
+        copy(&source.timing, &mut self.timing, part);
+        copy(&source.flags, &mut self.flags, part);
+    }
+
     /// Shows the times in the flags in the course's zone.
     pub(crate) fn localize_flags(&mut self, rubric: &Rubric) {
         for flag in self.flags.values_mut().flatten() {

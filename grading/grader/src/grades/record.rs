@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The format version. It is incremented only if a reader of the previous version would
 /// misinterpret the data.
 pub const FORMAT_VERSION: u32 = 1;
+pub(super) const WITHHELD_REASON: &str =
+    "This code matches the released solution, so it earns no points unless staff accept it.";
 
 /// The conditions under which a part was graded. They are the same for the whole class, so grades
 /// are comparable.
@@ -116,6 +118,11 @@ impl PartResult {
     pub(crate) fn ungraded_tests(&self) -> impl Iterator<Item = &String> {
         let ungraded = self.results.iter().filter(|result| result.status == Status::NotGraded);
         ungraded.map(|result| &result.test)
+    }
+
+    /// Returns whether these results have been replaced because the code is the released solution.
+    pub(super) fn is_withheld(&self) -> bool {
+        self.results.iter().any(|test| test.reason.as_deref() == Some(WITHHELD_REASON))
     }
 
     pub(super) fn loses_data(&self) -> bool {

@@ -8,8 +8,9 @@
 
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Verdict;
+use crate::grades::ledger::Ledger;
 use crate::grades::member::Member;
-use crate::grades::record::{PartResult, Status, Student, format_points};
+use crate::grades::record::{PartResult, Status, Student, WITHHELD_REASON, format_points};
 use crate::grades::row::Row;
 use crate::grades::run_state::is_pending;
 use crate::grades::store::Store;
@@ -22,8 +23,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 const FILE: &str = "released.json";
-const WITHHELD_REASON: &str =
-    "This code matches the released solution, so it earns no points unless staff accept it.";
 
 /// The released solutions of a course, by part.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -43,11 +42,6 @@ impl Release {
     fn new(time: Timestamp) -> Release {
         Release { time, matches: BTreeMap::new(), verdicts: BTreeMap::new() }
     }
-}
-
-/// Returns whether these results have been replaced because the code is the solution.
-pub(super) fn is_withheld(result: &PartResult) -> bool {
-    result.results.iter().any(|test| test.reason.as_deref() == Some(WITHHELD_REASON))
 }
 
 impl Releases {
@@ -89,15 +83,19 @@ impl Releases {
             return Ok(());
         }
 
+        // A version that has been replaced may still count through the ledger.
+        let mut results = Vec::from_iter(Ledger::load(store)?.into_results());
         for student in store.students()? {
-            let versions = store.versions(&student.id)?;
-            for (part, result) in versions.iter().flat_map(|version| &version.parts) {
-                if let Some(release) = releases.0.get_mut(part)
-                    && !release.matches.contains_key(&result.files)
-                {
-                    let is_match = is_solution(part, &store.load_files(&result.files)?);
-                    release.matches.insert(result.files.clone(), is_match);
-                }
+            results
+                .extend(store.versions(&student.id)?.into_iter().flat_map(|version| version.parts));
+        }
+
+        for (part, result) in results {
+            if let Some(release) = releases.0.get_mut(&part)
+                && !release.matches.contains_key(&result.files)
+            {
+                let is_match = is_solution(&part, &store.load_files(&result.files)?);
+                release.matches.insert(result.files, is_match);
             }
         }
         releases.save(store)

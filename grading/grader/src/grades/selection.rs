@@ -12,7 +12,6 @@ use crate::grades::attempts::Attempt;
 use crate::grades::late_days::{group_by_deadline, is_accepted};
 use crate::grades::member::Timing;
 use crate::grades::record::{PartResult, Points};
-use crate::grades::released::is_withheld;
 use crate::grades::row::Row;
 use crate::people::{Rubric, days_late};
 use labs::points::{Caps, ScoredPart};
@@ -131,7 +130,8 @@ fn candidates<'a>(row: &'a Row, part: &str, attempts: &[&'a Attempt]) -> Vec<Can
         let Some(result) = attempt.results.parts.get(part) else { continue };
         // Any version can replace a copy of the solution, even in a part without a deadline.
         let is_earlier = last.is_some_and(|last| attempt.submitted.time < last.time);
-        if (is_earlier || is_withheld(newest)) && result.conditions.seeds == newest.conditions.seeds
+        if (is_earlier || newest.is_withheld())
+            && result.conditions.seeds == newest.conditions.seeds
         {
             candidates.push(Candidate::new(row, part, result, Some(attempt)));
         }

@@ -14,6 +14,7 @@ use crate::grades::row::Row;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::{backdated, keep, selection};
+use crate::intake::Flag;
 use crate::people::{Adjustment, Adjustments, Index, Person, Rubric};
 use labs::error::CliError;
 use labs::student_files::StudentFiles;
@@ -171,12 +172,42 @@ impl Term {
         flags.retain(|part, _| !standing.is_excused(part));
 
         self.choices.apply(&mut row.member, &row.student);
+        self.flag_earlier_guesses(&mut row, versions);
         let may_count =
             |attempt: &&Attempt| dates == Dates::Believed || attempt.missing_at.is_none();
         selection::choose(&mut row, |id| {
             versions.attempts_of(id).iter().filter(may_count).collect()
         });
         row.finish()
+    }
+
+    /// Adds the flags of the earlier versions that lack points. A wrong guess about their files
+    /// matters even if another version counts.
+    fn flag_earlier_guesses(&self, row: &mut Row, versions: &Versions) {
+        for (part, newest) in &row.student.parts {
+            let Some(id) = row.member.submission_for(part).cloned() else { continue };
+            for Attempt { submitted, results, flags, .. } in versions.attempts_of(&id) {
+                let score = results.points(part);
+                let is_other = results.parts.get(part).is_some_and(|old| old.files != newest.files);
+                if !is_other || score.points >= score.max {
+                    continue;
+                }
+
+                let version = match &submitted.commit {
+                    Some(commit) => format!("Commit {commit:.8}"),
+                    None => "An earlier version".to_owned(),
+                };
+                for flag in flags {
+                    // Ask once about a guess that several versions share.
+                    let open = row.member.flags.entry(part.clone()).or_default();
+                    let mut known = open.iter().chain(self.choices.dismissed(&id, part));
+                    if !known.any(|known| known.message.ends_with(&flag.message)) {
+                        let message = format!("{version} may earn more. {}", flag.message);
+                        open.push(Flag { message, ..flag.clone() });
+                    }
+                }
+            }
+        }
     }
 
     /// Applies staff's decisions and the rubric to every version.
@@ -246,11 +277,20 @@ impl Term {
         (by_member, unmatched)
     }
 
-    /// Returns the positions of the members for whom a submission counts in a part.
-    fn submitters(&self, submission: &str, part: &str) -> Vec<usize> {
+    /// Returns the positions of the members for whom a submission counts in a part or lab.
+    fn submitters(&self, submission: &str, name: &str) -> Vec<usize> {
+        // Teams are recorded for the parts of a lab.
+        let graded = self.versions.newest.values().flat_map(|version| version.parts.keys());
+        let mut parts =
+            BTreeSet::from_iter(graded.map(String::as_str).filter(|part| lab(part) == name));
+        if parts.is_empty() {
+            parts.insert(name);
+        }
+
         let mut positions = Vec::new();
         for (position, member) in self.members.iter().enumerate() {
-            if member.submission_for(part).is_some_and(|id| id.eq_ignore_ascii_case(submission)) {
+            let mut ids = parts.iter().filter_map(|part| member.submission_for(part));
+            if ids.any(|id| id.eq_ignore_ascii_case(submission)) {
                 positions.push(position);
             }
         }

@@ -23,6 +23,9 @@ pub struct Fetches {
     times: BTreeSet<Timestamp>,
     /// The first of those times at which each commit was on any branch.
     first_seen: BTreeMap<String, Timestamp>,
+    /// Whether these may be the fetches of another repository, which say nothing about new commits.
+    #[serde(skip)]
+    is_unconfirmed: bool,
 }
 
 impl Fetches {
@@ -35,15 +38,22 @@ impl Fetches {
             repository: segments[segments.len().saturating_sub(2)..].join("/"),
             times: [time].into(),
             first_seen: commits.map(|commit| (commit.to_owned(), time)).collect(),
+            is_unconfirmed: false,
         }
     }
 
-    /// Reads the record of a submission; `None` if `cargo grade clone` has not fetched it.
-    pub(crate) fn of(submission: &Submission) -> anyhow::Result<Option<Fetches>> {
-        match submission.folder() {
-            Some(clone) => read(&path_for(clone)),
-            None => Ok(None),
+    /// Combines the record of a submission's clone with the one that staff have `shared`.
+    pub(crate) fn of(
+        submission: &Submission,
+        shared: Option<Fetches>,
+    ) -> anyhow::Result<Option<Fetches>> {
+        if let Some(clone) = submission.folder()
+            && let Some(mut own) = read(&path_for(clone))?
+        {
+            own.merge(shared.unwrap_or_default());
+            return Ok(Some(own));
         }
+        Ok(shared.map(|shared| Fetches { is_unconfirmed: true, ..shared }))
     }
 
     /// Adds these fetches to the record of a clone.
@@ -60,7 +70,7 @@ impl Fetches {
     }
 
     /// Adds other fetches, unless they are of another repository.
-    pub(crate) fn merge(&mut self, other: Fetches) {
+    fn merge(&mut self, other: Fetches) {
         if other.repository != self.repository {
             return;
         }
@@ -73,8 +83,12 @@ impl Fetches {
 
     /// Returns the last fetch that lacked a commit, if the commit is dated before it.
     pub fn missing_at(&self, version: &SubmissionTime) -> Option<Timestamp> {
-        let first_seen = self.first_seen.get(version.commit.as_ref()?).unwrap_or(&Timestamp::MAX);
-        let last_without = *self.times.range(..*first_seen).next_back()?;
+        let first_seen = match self.first_seen.get(version.commit.as_ref()?) {
+            Some(time) => *time,
+            None if self.is_unconfirmed => return None,
+            None => Timestamp::MAX,
+        };
+        let last_without = *self.times.range(..first_seen).next_back()?;
         // Commit dates have whole seconds.
         let last_without = Timestamp::from_second(last_without.as_second()).ok()?;
         (version.time < last_without).then_some(last_without)

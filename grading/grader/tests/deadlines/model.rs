@@ -291,6 +291,29 @@ fn the_grader_agrees_with_the_model() {
     assert!(capped > 500 && earlier > 500 && forfeited > 50, "{capped} {earlier} {forfeited}");
 }
 
+/// This is too rare for the seeds: lab 3 needs the late day, so lab 2A earns nothing either way.
+#[test]
+fn a_version_without_points_can_take_the_cap() {
+    let [none, all] = [0, TESTS].map(|passed| Outcome { passed, loss: None });
+    let lossy = Outcome { passed: TESTS - 1, loss: Some(0) };
+    let case = Case {
+        worth: [1, 1, 10],
+        deadlines: [24, 48, 84],
+        percent_per_day: 25,
+        min_percent: 0,
+        days_per_deadline: 9,
+        last_day: 2,
+        cap_percent: 50,
+        team: vec![Teammate { extensions: [0; 3], late_days: 1 }],
+        commits: vec![
+            Commit { hour: 30, outcomes: [all, lossy, none] },
+            Commit { hour: 102, outcomes: [lossy, none, none] },
+            Commit { hour: 126, outcomes: [none, none, all] },
+        ],
+    };
+    assert_eq!([grade(&case)[0].points("").points, case.best_total(case.team[0])], [33.0; 2]);
+}
+
 /// A commit replaces one from the same late day or from before the same deadline, as a resubmission
 /// does. So the added commit is the first of its day, and after all deadlines.
 #[test]

@@ -463,3 +463,44 @@ fn a_renamed_submission_is_not_another_student() {
         assert_eq!(term.run(&PARTS).rows.len(), 1, "{folder}");
     }
 }
+
+#[test]
+fn a_labs_adjustment_stays_with_the_team_of_that_lab() {
+    let mut term = Term::new(RULES);
+    crate::support::adjust(&term.store, "team-9", "lab2", 1.0, "talk");
+    term.upload("team-9", "2020-09-30 12:00", [5; 3]);
+    term.class_csv = "id,group\nlena,\nomar,\npia,team 9\nzoe,\n".to_owned();
+    term.run(&PARTS[..2]);
+    term.class_csv = "id,group\nlena,team 1\nomar,\npia,team 1\nzoe,team 9\n".to_owned();
+    term.run(&PARTS[2..]);
+    assert_eq!(["pia", "zoe"].map(|id| term.row(id).adjustments.len()), [1, 0]);
+}
+
+#[test]
+fn a_submission_that_is_matched_later_brings_its_graded_parts() {
+    let mut term = Term::ungraded(RULES);
+    term.class_csv = "id,login\n7,lena\n".to_owned();
+    term.upload("lena", "2020-09-30 12:00", [4, 0, 0]);
+    term.run(&PARTS[..1]);
+    term.uploads.clear();
+    term.upload("vogt", "2020-10-02 12:00", [5; 3]);
+    term.run(&PARTS[1..2]);
+    term.class_csv = "id,login\n7,vogt\n".to_owned();
+    term.run(&PARTS[2..]);
+    assert_eq!(term.points("7"), [8.0, 9.0, 10.0]);
+}
+
+#[test]
+fn a_run_with_the_wrong_class_list_costs_no_points() {
+    let mut term = Term::ungraded(RULES);
+    term.upload("lena", "2020-09-30 12:00", [1; 3]);
+    term.upload("omar", "2020-09-30 12:00", [5; 3]);
+    let list = |team| format!("id,login,group\n1,lena,team 1\n2,omar,team 2\n3,pia,team {team}\n");
+    term.class_csv = list(2);
+    term.run(&PARTS[..1]);
+    for class_csv in [list(1), "id\nzoe\n".to_owned(), list(1)] {
+        term.class_csv = class_csv;
+        term.run(&PARTS[1..]);
+    }
+    assert_eq!(term.points("3"), [10.0, 2.0, 2.0]);
+}

@@ -3,6 +3,7 @@
 use super::{commit, grade, rubric};
 use crate::grades::read_text;
 use crate::support::{adjust, load_grades};
+use grader::grades::choices::{Choice, Choices, ChosenVersion};
 
 const CLASS_CSV: &str = "id\nana\n";
 const COURSE: &str =
@@ -136,4 +137,23 @@ fn a_grade_outside_its_range_is_reported() {
             load_grades(&graded.store).rows[0].range_warnings(&graded.gradebook.maxima());
         assert_eq!(warnings, [format!("{expected}. Check the adjustments")]);
     }
+}
+
+#[test]
+fn a_backdated_commit_is_flagged_only_in_the_parts_that_wait() {
+    let commits = [commit("2026-09-30 12:00", [0, 5, 5]), commit("2026-10-17 12:00", [0, 5, 5])];
+    let run = grade(&rubric(COURSE), CLASS_CSV, &commits);
+    let mut attempts = run.store.attempts("ana").unwrap();
+    attempts[0].missing_at = Some(commits[1].time);
+    run.store.save_attempts("ana", &attempts).unwrap();
+    std::fs::remove_file(run.store.path.join("ledger.json")).unwrap();
+    let flagged =
+        || Vec::from_iter(load_grades(&run.store).rows.remove(0).member.flags.into_keys());
+    assert_eq!(flagged(), ["lab2b", "lab3a"]);
+
+    let files = attempts[0].results.parts["lab2b"].files.clone();
+    let version =
+        ChosenVersion { submitted: attempts.remove(0).submitted, files, notes: Vec::new() };
+    Choices::add(&run.store, "ana", "lab2b", Choice::Version(version)).unwrap();
+    assert_eq!(flagged(), ["lab3a"]);
 }

@@ -6,7 +6,7 @@
 use super::folder::{Folder, graded_parts};
 use crate::grades::gradebook::Member;
 use anyhow::bail;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// What one folder says about a student.
 #[derive(Clone, Copy)]
@@ -45,14 +45,14 @@ pub(super) fn merge(machines: &[Folder], out: &Folder) -> anyhow::Result<Vec<Mem
 
         for part in &new_parts {
             if let Some(source) = find_source(records, part)? {
-                copy_part(source, &mut member, part);
+                member.copy_part(source, part);
             } else if records.iter().any(|record| record.folder.result(&member, part).is_some()) {
                 member.assign(part, None);
             }
         }
         for part in &old_parts {
             match old.filter(|old| out.result(old, part).is_some()) {
-                Some(old) => copy_part(old, &mut member, part),
+                Some(old) => member.copy_part(old, part),
                 None => member.assign(part, None),
             }
         }
@@ -106,20 +106,4 @@ fn find_source<'a>(records: &[Record<'a>], part: &str) -> anyhow::Result<Option<
         );
     }
     Ok(sources.first().map(|record| record.member))
-}
-
-/// Copies which submission counts for a part, when it was handed in, and its flags.
-fn copy_part(source: &Member, member: &mut Member, part: &str) {
-    fn copy<T: Clone>(from: &BTreeMap<String, T>, to: &mut BTreeMap<String, T>, part: &str) {
-        match from.get(part) {
-            Some(value) => to.insert(part.to_owned(), value.clone()),
-            None => to.remove(part),
-        };
-    }
-    member.assign(part, source.submission_for(part));
-    member.replaced.extend(source.replaced.clone());
-    copy(&source.late, &mut member.late, part);
-    copy(&source.due, &mut member.due, part);
-    copy(&source.timing, &mut member.timing, part);
-    copy(&source.flags, &mut member.flags, part);
 }
