@@ -214,3 +214,26 @@ fn a_returned_exam_counts_only_for_the_student_who_got_it() {
         }
     }
 }
+
+#[test]
+fn a_platforms_number_is_not_the_name_of_an_exam_folder() {
+    for path in
+        ["parkkim_7001_99001_election.rs", "Kim Park_7001_assignsubmission_file/election.rs"]
+    {
+        let (_folder, store) = store(&[student("team", [Passed; 2], "")]);
+        let class = [("7001", "Lee Wu"), ("7002", "Kim Park")]
+            .map(|(id, name)| Member { name: name.to_owned(), ..member(id, "team") });
+        save_members(&store, &class);
+
+        let root = temp_dir();
+        let folder = root.path().join("returned");
+        write_file(folder.join(path), "");
+        let exam = grader::intake::find(&folder).expect("it is a class").submissions.remove(0);
+        let results = Store::create(&root.path().join("exam-grades")).expect("it is writable");
+        results.save(&student(&exam.id, [Passed; 2], "")).expect("it is writable");
+
+        returned::award_points(&store, "lab2a", &folder, &root.path().join("exam"), 10.0)
+            .expect("the exam is graded");
+        assert!(load_grades(&store).rows[0].adjustments.is_empty(), "{path}");
+    }
+}

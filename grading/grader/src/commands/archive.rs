@@ -8,12 +8,12 @@
 use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
 use crate::commands::{class, course_files, diff};
-use crate::disk::{ensure_empty, ensure_not_input};
+use crate::disk::ensure_not_input;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::record::is_selected;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::people::Rubric;
+use crate::people::{ADJUSTMENTS, Rubric};
 use crate::report::staleness;
 use crate::report::summary;
 use crate::runner::kit::Kit;
@@ -33,6 +33,8 @@ use std::process::ExitCode;
 /// Marks a folder that the next rehearsal may replace. It contains the folder's name, so a rehearsal
 /// that staff have renamed to `grades` is safe.
 const MARKER_FILE: &str = "rehearsal.txt";
+/// Has the grades that a rehearsal has replaced, if they were not marked.
+const BACKUP_FILE: &str = "before-rehearsal.tar.gz";
 
 /// Runs `archive`.
 pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
@@ -100,10 +102,7 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     let students = old.students()?;
     let mut parts = students.iter().flat_map(|student| student.parts.keys());
     if !parts.any(|part| is_selected(part, &arguments.part)) {
-        return Err(CliError::usage(format!(
-            "nothing to rehearse: {} has no results for these parts",
-            archive.display()
-        )));
+        note!("nothing to rehearse: {} has no results for these parts", archive.display());
     }
     let new = copy_grades(&old, arguments)?;
 
@@ -129,28 +128,68 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     Ok(if has_dropped { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// Replaces the rehearsal's folder with a copy of the grades, so that only the kit differs.
+/// Replaces the grades in the rehearsal's folder with a copy, so that only the kit differs.
 fn copy_grades(old: &Store, arguments: &RehearseArguments) -> Result<Store, CliError> {
     let out = &arguments.out;
-    ensure_not_input(out, &arguments.file, "the existing grades")?;
+    ensure_not_input(out, &old.path, "the existing grades")?;
     if let Some(class) = &arguments.class {
         ensure_not_input(out, class, "the submissions")?;
     }
-
-    // Earlier kits left no marker in the default folder.
+    let mut copy = read_records(old)?;
     let name = out.file_name().unwrap_or_default().as_encoded_bytes();
-    let is_rehearsal = std::fs::read(out.join(MARKER_FILE)).is_ok_and(|marked| marked == name)
-        || (name == b"rehearsal" && Store::open(out).is_ok());
-    if !is_rehearsal {
-        ensure_empty(out, "A rehearsal replaces its folder, so choose a different one with --out")?;
+
+    let new = Store { path: out.clone() };
+    let replaced = if out.exists() { read_records(&new)? } else { Files::new() };
+    let is_marked = std::fs::read(out.join(MARKER_FILE)).is_ok_and(|marked| marked == name);
+    if !is_marked && !replaced.is_empty() {
+        back_up(&new)?;
+    }
+    for path in replaced.keys().map(|path| out.join(path)) {
+        std::fs::remove_file(&path).with_context(|| format!("cannot delete {}", path.display()))?;
+        // An empty folder in `taken` would pass for a stored submission.
+        for folder in path.ancestors().skip(1).take_while(|folder| folder != out) {
+            let _ = std::fs::remove_dir(folder);
+        }
     }
 
     // Leave out the written grades, or the run would list the changes too.
-    let mut copy = read_grades(old)?;
-    copy.remove("grades.json");
+    copy.retain(|path, _| !path.starts_with("grades"));
     copy.insert(MARKER_FILE.to_owned(), name.to_vec());
-    files::mirror(&copy, out)?;
+    files::write(&copy, out)?;
     Store::create(out)
+}
+
+/// Reads the files from which grades are computed, without the pages and staff's other files.
+fn read_records(store: &Store) -> anyhow::Result<Files> {
+    let mut files = read_grades(store)?;
+    files.retain(|path, _| match path.split_once('/') {
+        Some((folder, _)) => ["attempts", "fetches", "students", "taken"].contains(&folder),
+        None => {
+            Path::new(path).extension().is_some_and(|extension| extension == "json")
+                || path.eq_ignore_ascii_case(ADJUSTMENTS)
+        }
+    });
+    Ok(files)
+}
+
+/// Archives a folder that may be a rehearsal of kit 0.5.0 or earlier, which looks like any other
+/// grades folder of that kit. Fails for all other folders.
+fn back_up(store: &Store) -> Result<(), CliError> {
+    let out = &store.path;
+    let is_earlier_kits =
+        Store::open(out).is_ok() && RunState::load(store)?.inputs.grades.is_none();
+    if !is_earlier_kits || out.ends_with("grades") {
+        return Err(CliError::usage(format!(
+            "refusing to replace files in {}: it is not a rehearsal. Choose a different folder \
+             with --out",
+            out.display()
+        )));
+    }
+    let path = out.join(BACKUP_FILE);
+    write(&path, &[("grades", &read_grades(store)?)])
+        .with_context(|| format!("cannot write {}", path.display()))?;
+    note!("saved the previous contents of {} in {}", out.display(), path.display());
+    Ok(())
 }
 
 /// Grades the stored files again, with the times that were stored for them.

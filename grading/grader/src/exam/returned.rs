@@ -10,7 +10,7 @@ use crate::commands::class;
 use crate::grades::gradebook::{Gradebook, Member};
 use crate::grades::record::{PartResult, Status, format_points};
 use crate::grades::store::Store;
-use crate::intake::{self, Submission};
+use crate::intake::{self, Platform, Submission};
 use crate::interview::folder_option;
 use crate::naming;
 use crate::people::{self, Adjustment, Adjustments, Index};
@@ -157,10 +157,15 @@ fn match_exams<'a>(
         let row = rows.find(|row| row.member.submission_for(part) == Some(&submission.id));
 
         // The name under which a folder was handed out is certain. A submission's ID is not: it is
-        // the same for `ana.b` and `ana-b`.
-        let names = submission.submitters.iter().flat_map(|identity| &identity.identifiers);
-        let mut owners: BTreeSet<usize> =
-            names.filter_map(|name| folder_names.iter().position(|own| own == name)).collect();
+        // the same for `ana.b` and `ana-b`. Nor is a platform's number, which can be another
+        // student's ID. The whole name is the last identifier.
+        let mut owners = BTreeSet::new();
+        if matches!(submission.platform, Platform::Plain | Platform::GitHub) {
+            let names = submission.submitters.iter().flat_map(|identity| &identity.identifiers);
+            owners.extend(
+                names.rev().find_map(|name| folder_names.iter().position(|own| own == name)),
+            );
+        }
         if owners.is_empty() {
             for identity in &submission.submitters {
                 owners.extend(index.find(submission.platform, identity).unwrap_or_default());

@@ -199,3 +199,23 @@ fn the_autograder_applies_deadlines_and_the_platforms_extensions() {
     let unknown = metadata::member("ana", b"", &rubric, parts.iter());
     assert!(unknown.late.is_empty() && unknown.timing["lab2a"].submitted.is_none());
 }
+
+#[test]
+fn a_platforms_extension_gives_earlier_parts_only_the_same_extra_time() {
+    let parts = super::PARTS.map(str::to_owned);
+    let time = |text: &str| berlin_time(&format!("2026-{text}"));
+    for (course_due, own_due, lab2, lab3) in [
+        ("10-15 23:59", "10-16 23:59", "10-02 23:59", "10-16 23:59"),
+        // The platform's date need not be one of the course's deadlines.
+        ("10-15 23:00", "10-17 23:00", "10-03 23:59", "10-17 23:00"),
+        ("10-04 23:59", "10-06 23:59", "10-06 23:59", "10-15 23:59"),
+    ] {
+        let metadata = serde_json::json!({
+            "assignment": { "due_date": time(course_due) },
+            "users": [{ "assignment": { "due_date": time(own_due) } }],
+        });
+        let member =
+            metadata::member("ana", metadata.to_string().as_bytes(), &rubric(COURSE), parts.iter());
+        assert_eq!(super::PARTS.map(|part| member.timing[part].due), [lab2, lab2, lab3].map(time));
+    }
+}

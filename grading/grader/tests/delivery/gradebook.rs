@@ -374,6 +374,12 @@ fn every_guess_about_a_column_is_shown() {
     for (title, text) in [
         ("Lab 2 quiz (7)", "chosen for lab2 only because its name is similar"),
         ("Lab 2: A replicated log (7)", "chosen for lab2 only because"),
+        ("Lab 2 (5%)", "B,bob,,7.5\n"),
+        ("Lab 2 - 5 points (7)", "B,bob,,7.5\n"),
+        ("Lab 2: 3-node cluster", "B,bob,,7.5\n"),
+        ("Lab 2 (Parts A-D)", "B,bob,,7.5\n"),
+        ("Lab 2 (2A, 2B)", "B,bob,,7.5\n"),
+        ("Lab 2A: Part A", "B,bob,,2.5\n"),
         ("Lab 2, Part B (7)", "may mean more or less than lab2."),
         ("Lab 2 (A) (7)", "may mean more or less than lab2."),
         ("Lab 2A+2B (7)", "may mean more or less than lab2a."),
@@ -406,6 +412,7 @@ fn every_guess_about_a_person_is_shown() {
         (vec![passing("1", "Bo Wu", "")], "ana@a.edu,-\nBo Wu,2,bo@a.edu,-\n"),
         (vec![passing("1", "", "bo@a.edu")], "the match is not unique: 1."),
         (vec![passing("1", "", ""), passing("ana", "", "")], "not unique: ana → 1"),
+        (vec![passing("1", "", "a.li@a.edu"), passing("ana", "", "")], "not unique: ana → 1"),
         (vec![row("1", "", "", &[]), passing("ana", "", "")], "ana@a.edu,-\n"),
         (vec![row("1", "", "", &[]), passing("x", "", "")], "cells are now 0: Ana Li."),
     ] {

@@ -75,6 +75,28 @@ fn a_merge_keeps_the_earlier_labs_with_their_penalties() {
 }
 
 #[test]
+fn a_teams_earlier_labs_count_only_for_those_who_were_in_it() {
+    for (earlier, totals) in [
+        // The first lab was graded without a class list.
+        (vec![member("ana", "ana")], "cem 10, dua 10, ben 5"),
+        // Dua has taken the place of a student who left.
+        (vec![member("cem", "ana"), member("eli", "ana")], "cem 10, dua 5, ben 5"),
+    ] {
+        let folders = Folders::new("lab2b");
+        for store in &folders.machines {
+            save_members(
+                store,
+                &[member("cem", "ana"), member("dua", "ana"), member("ben", "ben")],
+            );
+        }
+        hand_in(&folders.out, "ana", "lab2a", "first lab", Passed);
+        save_members(&folders.out, &earlier);
+        write_grades(&folders.out);
+        assert_eq!(folders.merge(), totals);
+    }
+}
+
+#[test]
 fn the_time_comes_from_the_machine_that_graded_the_work() {
     for (days, totals) in [([1, 4], "ana 5, ben 4"), ([4, 1], "ana 4, ben 5")] {
         let folders = Folders::new("lab2a");

@@ -185,13 +185,26 @@ fn exports_explain_unusual_grades() {
     // Classroom 50 rejects a score above the maximum.
     row.adjustments[0].points = 8.0;
     expected.contains(&export(&row, "classroom50"), "13 is written as 10");
-
-    let mut excused = malicious_row();
-    excused.member.standing.excused.insert("lab2".to_owned());
-    for format in ["autolab", "classroom50", "codegrade", "gradescope"] {
-        expected.contains(&export(&excused, format), "nothing to export for alice");
-    }
     expected.check();
+}
+
+#[test]
+fn a_script_can_export_every_student_by_id() {
+    let mut rows = class().rows;
+    rows[0].member.standing.excused.insert("lab2".to_owned());
+    rows[1].member.name = "Bob Li".to_owned();
+    // A submission that counts for nobody has the ID of a student.
+    rows.push(row("dave", "", "", &[("lab2a", "lab2a_01", 2.5, Status::Passed)]));
+    let folder = super::stored(&rows);
+
+    for format in ["autolab", "classroom50", "codegrade", "gradescope"] {
+        for id in ["alice", "dave"] {
+            let (code, output) = run_grade(&folder, &["export", format, id, "--out", "result"]);
+            assert!(code == Some(0) && output.contains("no graded work counts"), "{output}");
+            std::fs::remove_file(folder.path().join("result")).expect("it was written");
+        }
+    }
+    assert_eq!(run_grade(&folder, &["export", "gradescope", "li"]).0, Some(2));
 }
 
 #[test]

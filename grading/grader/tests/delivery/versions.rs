@@ -10,6 +10,7 @@ use grader::grades::attempts::Attempt;
 use grader::grades::member::Timing;
 use grader::grades::record::Status::{self, Failed, Passed};
 use grader::grades::record::Student;
+use grader::grades::run_state::RunState;
 use grader::grades::store::Store;
 use grader::intake::{SubmissionTime, TimeSource};
 use grader::people::{LateRule, Rubric};
@@ -193,13 +194,16 @@ fn a_rehearsal_replaces_only_an_earlier_rehearsal() {
     term(folder);
     term(&folder.join("next"));
     write_file(folder.join("class/ana/election.rs"), "");
-    write_file(folder.join("notes/exam.txt"), "");
+    write_file(folder.join("notes/exam.json"), "");
+    let mut state = RunState::default();
+    state.inputs.grades = Some(folder.join("spring"));
+    state.save(&Store::create(&folder.join("spring")).expect("a folder")).expect("it is writable");
     let before = read_texts(folder);
     for options in [
         "--class class --out notes",
         "--class class --out class",
         "--class class --out .",
-        "--class class --part lab9",
+        "--out spring",
         "--out next/grades",
     ] {
         let command = format!("rehearse grades {options}");
@@ -209,10 +213,21 @@ fn a_rehearsal_replaces_only_an_earlier_rehearsal() {
 
     // Outside a kit, a rehearsal stops once it has copied the grades.
     write_file(folder.join("grades/published-tests.json"), "[]");
+    write_file(folder.join("trial/log.txt"), "");
     run_grade(folder, &["rehearse", "grades", "--out", "trial"]);
     assert!(folder.join("trial/published-tests.json").exists());
     run_grade(folder, &["rehearse", "next/grades", "--out", "trial"]);
     assert!(!folder.join("trial/published-tests.json").exists());
+
+    // Earlier kits did not mark their rehearsals.
+    std::fs::remove_file(folder.join("trial/rehearsal.txt")).expect("it exists");
+    for _ in 0..2 {
+        let output = grade(folder, "rehearse grades --class class --part lab3 --out trial");
+        assert!(output.contains("nothing to rehearse"), "{output}");
+    }
+    for name in ["published-tests.json", "before-rehearsal.tar.gz", "log.txt"] {
+        assert!(folder.join("trial").join(name).exists(), "{name}");
+    }
 }
 
 #[cfg(unix)]

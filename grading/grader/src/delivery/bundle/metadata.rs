@@ -25,15 +25,15 @@ pub fn member<'a>(
         commit: None,
     });
 
-    // Each user has a copy of the assignment, with a due date that includes their extension. Turn
-    // each later due date into an extension for all parts, which is one with an empty scope.
+    // Each user has a copy of the assignment, with a due date that includes their extension.
+    let parts = Vec::from_iter(parts);
     let course_due = parse_time(&metadata["assignment"]["due_date"]);
     let mut person = Person::default();
     for user in metadata["users"].as_array().into_iter().flatten() {
         if let Some(due) = parse_time(&user["assignment"]["due_date"])
             && course_due.is_none_or(|course_due| due > course_due)
         {
-            person.extensions.push(Extension { scope: String::new(), length: Length::Until(due) });
+            person.extensions.extend(extensions(rubric, &parts, course_due.unwrap_or(due), due));
         }
     }
 
@@ -45,6 +45,33 @@ pub fn member<'a>(
         }
     }
     member
+}
+
+/// Returns what it means for each part that the assignment is `due` later for a student.
+///
+/// An assignment has one due date, which stands for the nearest deadline. Earlier parts get only
+/// the same extra time, or an hour's extension would excuse a part that is weeks late.
+fn extensions(
+    rubric: &Rubric,
+    parts: &[&String],
+    course_due: Timestamp,
+    due: Timestamp,
+) -> Vec<Extension> {
+    let deadlines = parts.iter().filter_map(|part| rubric.deadlines.get(*part));
+    let nearest = deadlines.min_by_key(|deadline| deadline.duration_since(course_due).abs());
+    let extra = due.duration_since(course_due);
+
+    let mut extensions = Vec::new();
+    for &part in parts {
+        let end = match rubric.deadlines.get(part) {
+            Some(deadline) if Some(deadline) < nearest => {
+                deadline.checked_add(extra).unwrap_or(due)
+            }
+            _ => due,
+        };
+        extensions.push(Extension { scope: part.clone(), length: Length::Until(end) });
+    }
+    extensions
 }
 
 fn parse_time(value: &Value) -> Option<Timestamp> {

@@ -253,13 +253,38 @@ fn find_mention<'a>(title: &str, graded_parts: &'a [String]) -> Option<Mention<'
             continue;
         }
 
-        let next_word = words(rest).find(|word| !CONNECTING_WORDS.contains(word));
-        if !is_article && next_word.is_some_and(is_number_of_part) {
+        if !is_article && changes_scope(name, rest, graded_parts) {
             return Some(Mention::Qualified(name));
         }
         return Some(Mention::Clear(name));
     }
     None
+}
+
+/// Returns whether the `rest` of a title, after a lab or part, makes it mean other points.
+fn changes_scope(name: &str, rest: &str, graded_parts: &[String]) -> bool {
+    let labels = words(rest).filter(|word| !CONNECTING_WORDS.contains(word));
+    let mut parts = Vec::new();
+    for label in labels.take_while(|word| is_number_of_part(word)) {
+        if PART_LETTERS.contains(&label) {
+            parts.push(format!("{}{label}", lab(name)));
+        } else if label.len() > 1 {
+            parts.push(format!("lab{}", label.trim_start_matches("lab")));
+        } else if let Some((gap, after)) = rest.split_once(label)
+            && parts.is_empty()
+        {
+            // A digit continues the name in `Lab 2.5` and `Lab 2 and 3`, but not in `Lab 2 (5%)`.
+            return [".", "-", "/"].contains(&gap)
+                || gap.contains(|ch: char| ch.is_alphabetic() || "+&".contains(ch))
+                || after.trim().is_empty();
+        }
+    }
+
+    // `Lab 2 (parts A-D)` includes everything that has been graded of this lab, and nothing else.
+    let (Some(first), Some(last)) = (parts.first(), parts.last()) else { return false };
+    let mut own =
+        graded_parts.iter().filter(|part| part.starts_with(name) && !has_parts(part, graded_parts));
+    parts.iter().any(|part| !part.starts_with(name)) || own.any(|part| part < first || part > last)
 }
 
 fn has_parts(name: &str, graded_parts: &[String]) -> bool {

@@ -90,9 +90,15 @@ fn winner(claims: &[Claim<'_>]) -> Option<usize> {
     if claims.len() == 1 {
         return Some(0);
     }
-    // Submissions that count for no student come last, so they never replace the one that counts.
-    // But a student without any may be their author, and must not get a zero.
-    let first = claims.iter().position(|claim| claim.evidence <= Evidence::Login)?;
+
+    // Submissions that count for no student come last, and have neither a name nor an address. They
+    // never replace the one that counts, even if the gradebook has another address for its student.
+    let mut others = claims[1..].iter().map(|claim| &claim.row.member);
+    let is_contested = others.any(|member| !member.name.is_empty() || !member.email.is_empty());
+    let weakest = if is_contested { Evidence::Login } else { Evidence::Contradictory };
+    let first = claims.iter().position(|claim| claim.evidence <= weakest)?;
+
+    // A student without a submission may be the author of one of those, and must not get a zero.
     if claims[first].row.member.submission.is_some() { Some(first) } else { None }
 }
 

@@ -14,8 +14,9 @@ use crate::delivery::cli::{
 use crate::delivery::platforms::{self, Format};
 use crate::disk::ensure_not_input;
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::lookup;
+use crate::grades::lookup::Lookup;
 use crate::grades::store::Store;
+use crate::people::Person;
 use crate::report::staleness;
 use crate::report::summary;
 use crate::report::visible;
@@ -71,13 +72,14 @@ fn export_submission(
         note!("{warning}");
     }
 
-    // Only PrairieLearn can be told that there is nothing to grade. The others would record a zero.
+    // Only PrairieLearn can be told that there is nothing to grade.
     if row.student.parts.is_empty() && row.adjustments.is_empty() && format != Format::Prairielearn
     {
-        return Err(CliError::failed(format!(
-            "nothing to export for {}: no graded work counts for this student",
+        note!(
+            "no graded work counts for {}, so the platform will record a zero. Do not upload this \
+             result if they are excused",
             row.member.display_name()
-        )));
+        );
     }
 
     let row = visible::disguise(row, &hidden::returned(&store)?);
@@ -95,18 +97,27 @@ fn export_submission(
 
 /// Returns this student's row. The student may be omitted if there is only one.
 fn select_row(store: &Store, student: Option<&str>) -> Result<Row, CliError> {
-    let mut rows = match student {
-        Some(name) => lookup::rows(store, name)?,
-        None => Gradebook::load(store)?.rows,
+    let gradebook = Gradebook::load(store)?;
+    let rows = &gradebook.rows;
+    let Some(id) = student else {
+        let [row] = &rows[..] else {
+            return Err(CliError::usage(format!(
+                "the grades contain {} students. Specify one, for example {}",
+                rows.len(),
+                rows.first().map_or("alice", |row| &row.member.id)
+            )));
+        };
+        return Ok(row.clone());
     };
-    if rows.len() == 1 {
-        return Ok(rows.remove(0));
+
+    // Scripts pass IDs. An exact one always works, and an unknown one must not select a student
+    // whose name contains it.
+    if let Some(row) = rows.iter().find(|row| row.member.id == id) {
+        return Ok(row.clone());
     }
-    Err(CliError::usage(format!(
-        "this format is for one student, but there are {}. Specify one, for example {}",
-        rows.len(),
-        rows.first().map_or("alice", |row| &row.member.id)
-    )))
+    let person = Person { id: id.to_owned(), ..Person::default() };
+    let row = rows.get(Lookup::new(store, &gradebook)?.identify(&person)?);
+    row.cloned().ok_or_else(|| CliError::usage(format!("{id} has left the course")))
 }
 
 /// Returns what a file descriptor of this process refers to.

@@ -169,9 +169,9 @@ impl Sheet {
                 && let Some(word) = CANVAS_IGNORED_TITLES.iter().find(|word| title.contains(*word))
             {
                 notes.push(format!(
-                "Canvas ignores the column `{title}`, because its name contains `{word}`. Rename \
-                     the assignment in Canvas, and export again."
-            ));
+                    "Canvas ignores the column `{title}`, because its name contains `{word}`. \
+                     Rename the assignment in Canvas, and export again."
+                ));
             }
         }
         notes

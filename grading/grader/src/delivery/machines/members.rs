@@ -6,7 +6,6 @@
 use super::folder::{Folder, graded_parts};
 use crate::grades::gradebook::Member;
 use anyhow::bail;
-use std::collections::BTreeSet;
 
 /// What one folder says about a student.
 #[derive(Clone, Copy)]
@@ -21,7 +20,6 @@ pub(super) fn merge(machines: &[Folder], out: &Folder) -> anyhow::Result<Vec<Mem
     let new_parts = graded_parts(machines);
     let old_parts = &out.parts() - &new_parts;
     let students = records_by_student(machines);
-    let ids: BTreeSet<&String> = students.iter().map(|records| &records[0].member.id).collect();
     let mut former = Vec::from_iter(out.members.iter().filter(|old| old.submission.is_some()));
 
     let mut members = Vec::new();
@@ -31,12 +29,7 @@ pub(super) fn merge(machines: &[Folder], out: &Folder) -> anyhow::Result<Vec<Mem
         let submitted = candidates.find(|member| member.submission.is_some());
         let mut member = submitted.unwrap_or(records[0].member).clone();
 
-        // A class list can have given the student a new ID since the last merge.
-        let position = former.iter().position(|old| old.id == member.id).or_else(|| {
-            former
-                .iter()
-                .position(|old| !ids.contains(&old.id) && old.submission == member.submission)
-        });
+        let position = former.iter().position(|old| old.id == member.id);
         let old = position.map(|position| former.remove(position));
         let old = old.filter(|_| !old_parts.is_empty());
         if member.submission.is_none() {

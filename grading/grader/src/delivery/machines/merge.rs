@@ -14,7 +14,7 @@ use crate::delivery::cli::MergeArguments;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
 use crate::grades::equal_parts::EqualParts;
-use crate::grades::gradebook::{PEOPLE_FILE, RUBRIC_FILE};
+use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::ledger::Ledger;
 use crate::grades::member::SHARD_FILE;
 use crate::grades::record::Student;
@@ -22,7 +22,7 @@ use crate::grades::released::Releases;
 use crate::grades::run_notes::RunNotes;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::people::Adjustments;
+use crate::people::{Adjustments, MatchedClass, MatchedStudent};
 use crate::report::summary;
 use crate::report::summary::report;
 use crate::runner::kit::Kit;
@@ -46,8 +46,15 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
         stores.iter().cloned().map(Folder::read).collect::<Result<_, _>>()?;
     let previous = Folder::read(Store::planned(&arguments.out)?)?;
     checks::check(&machines, &previous).map_err(CliError::usage)?;
-    let members = members::merge(&machines, &previous).map_err(CliError::usage)?;
+    let mut members = members::merge(&machines, &previous).map_err(CliError::usage)?;
     warn_about_lists(&machines);
+
+    // The class list can have changed since the last merge.
+    if !previous.members.is_empty() {
+        members.retain(|member| machines.iter().any(|machine| machine.has_member(&member.id)));
+        let updated = apply_class_list(&previous, &members)?;
+        members = members::merge(&machines, &updated).map_err(CliError::usage)?;
+    }
 
     // Copy the results, and the class list, rules and seeds that they are based on.
     let out = Store::create(&arguments.out)?;
@@ -76,6 +83,18 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     }
     report(&out, &summary::write(&out)?);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Assigns a folder's earlier work to today's students, as a run does. Returns the updated folder.
+fn apply_class_list(folder: &Folder, members: &[Member]) -> Result<Folder, CliError> {
+    let mut class = MatchedClass::default();
+    for member in members {
+        let submission = member.submission.clone();
+        class.people.push(MatchedStudent { person: member.person(), submission });
+    }
+    let rubric = folder.rubric.clone().unwrap_or_default();
+    Gradebook::save_class(&folder.store, &rubric, &class, &[], &[])?;
+    Folder::read(folder.store.clone())
 }
 
 /// Warns if a list changed between the machines' runs, because one may have missed an extension.
