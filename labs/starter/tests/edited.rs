@@ -24,7 +24,7 @@ fn a_marker_that_would_withhold_nothing_is_an_error() {
         "mod a {\n    // fields lab2b: add\n    struct A {\n        secret: u8,\n    }\n}\n",
         "// fields lab2b: add\nstruct A(Secret);\nfn provided() {\n    1;\n}\n",
     ] {
-        let error = starter(&[(LOG, &format!("{REGION}{code}"))]).err().expect(code).to_string();
+        let error = starter(&[(LOG, &format!("{REGION}{code}"))]).expect_err(code).to_string();
         assert!(error.starts_with(LOG) && error.contains("withholds nothing"), "{error}");
     }
 }

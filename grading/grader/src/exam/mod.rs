@@ -57,7 +57,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     let extra_minutes = extra_minutes(&store, arguments)?;
     let kit = Kit::discover()?;
     let exam = Exam::new(&store, &kit, &part, arguments)?;
-    let cargo_config = exam.cargo_config();
+    let cargo_config = exam.cargo_config()?;
 
     let mut needs_crates = arguments.vendor;
     let mut fallbacks = Vec::new();
@@ -146,15 +146,19 @@ impl<'a> Exam<'a> {
     }
 
     /// Returns the cargo configuration for students: the starter's instead of the grader's.
-    fn cargo_config(&self) -> String {
-        let mut config = match self.kit.starter.get(CONFIG_FILE) {
-            Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-            None => String::new(),
-        };
-        if self.arguments.vendor {
-            config += VENDOR_CONFIG;
+    fn cargo_config(&self) -> Result<String, CliError> {
+        let bytes = self.kit.starter.get(CONFIG_FILE).map_or(&[][..], Vec::as_slice);
+        let text = String::from_utf8_lossy(bytes);
+        if !self.arguments.vendor {
+            return Ok(text.into_owned());
         }
-        config
+
+        // The copied crates replace the course's own sources, such as a mirror.
+        let mut config: toml_edit::DocumentMut = text
+            .parse()
+            .map_err(|error| CliError::failed(format!("cannot read {CONFIG_FILE}: {error}")))?;
+        config.remove("source");
+        Ok(format!("{config}{VENDOR_CONFIG}"))
     }
 
     /// Returns the first line of a bug's description, which identifies the exam's inputs.

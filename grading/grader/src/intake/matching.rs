@@ -101,14 +101,26 @@ impl Match<'_> {
 
     /// Returns whether the file seems to be the kit's, like `tracecheck/src/read.rs`.
     pub(super) fn is_kit_file(&self) -> bool {
-        let has_folder =
-            |name: &&str| self.candidate.path.iter().any(|part| part.eq_ignore_ascii_case(name));
+        // The kit has no package in a folder such as `labs/lab2`, so ignore what is above one.
+        let path = &self.candidate.path;
+        let start =
+            path.windows(2).rposition(|pair| is_lab_folder(&pair[1]) && pair[0] != "projects");
+        let path = &path[start.map_or(0, |index| index + 1)..];
+        let has_folder = |name: &&str| path.iter().any(|part| part.eq_ignore_ascii_case(name));
+
         // Projects share their top folder with other packages.
         let is_own = |name: &str| name == self.package() && project_of_file(self.file).is_none();
         let is_in_other_package =
             has_folder(&"src") && KIT_FOLDERS.iter().any(|name| has_folder(name) && !is_own(name));
-        !self.is_confirmed && (is_in_other_package || TEST_FOLDERS.iter().any(has_folder))
+        let is_test =
+            self.candidate.path.iter().any(|part| TEST_FOLDERS.contains(&&*part.to_lowercase()));
+        !self.is_confirmed && (is_in_other_package || is_test)
     }
+}
+
+fn is_lab_folder(name: &str) -> bool {
+    let name = name.to_lowercase().replace([' ', '-', '_'], "");
+    name.strip_prefix("lab").is_some_and(|rest| rest.starts_with(|ch: char| ch.is_ascii_digit()))
 }
 
 /// Finds the workspace files that best match a candidate. If there are several, it is ambiguous.

@@ -105,7 +105,10 @@ fn problems(student: &Student, shared: &[&TestResult], secret: &BTreeSet<String>
             index + 1,
             count
         );
-        html += html!("<p>{}</p>\n", result.reason.as_deref().unwrap_or_default());
+        let reason = result.reason.as_deref().unwrap_or_default();
+        if result.report.as_ref().is_none_or(|report| !report.contains(reason)) {
+            html += html!("<p>{}</p>\n", reason);
+        }
         if let Some(report) = &result.report {
             html += html!("<pre>{}</pre>\n", report);
         }

@@ -203,3 +203,11 @@ fn names_on_disk_need_not_be_ascii() {
     assert_eq!(ids(&fixture.find()), ["ana", "jose"]);
     assert_each_has_election(&fixture.find());
 }
+
+#[test]
+fn a_students_own_folder_of_labs_is_not_the_kits() {
+    for path in ["labs/lab2/src/election.rs", "cs451/Labs/Lab 2A/src/election.rs"] {
+        let extracted = super::extract_folder(&[(path, b"fn vote() {}")]);
+        assert_eq!(super::files(&extracted), [super::ELECTION], "{path}");
+    }
+}
