@@ -117,6 +117,17 @@ pub(crate) fn teams_are_those_of_a_run() {
         let (_, output) = run_grade(&checkout, &["clone", &class, "--url", &url]);
         assert!(output.contains("1 of 1 repositories"), "{output}");
     }
+
+    course.add("class/class.csv", b"id,Lab 2 team\nana,team1\nbob,team1\n");
+    assert!(clone(&course, &["--url", &url], 1).contains("or else the student's ID"));
+
+    // A run would give the folder `3` to student 3.
+    for (class, status) in [("enrolled", ""), ("former", "left")] {
+        let list = format!("id,group,status,url\n1,3,,server/team1\n2,3,,\n3,,{status},\n");
+        course.add(&format!("{class}/class.csv"), list.as_bytes());
+        run_grade(course.path(), &["clone", class]);
+        assert_eq!(code(&course, &format!("{class}/1")), "first");
+    }
 }
 
 pub(crate) fn the_example_class_has_committed_all_its_work() {

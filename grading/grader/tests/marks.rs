@@ -30,13 +30,13 @@ fn class() -> (TempDir, Store) {
     (folder, store)
 }
 
-fn adjust(store: &Store, words: &[&str]) -> (Option<i32>, String) {
+pub(crate) fn adjust(store: &Store, words: &[&str]) -> (Option<i32>, String) {
     let folder = store.path.to_string_lossy();
     let options = ["--why", "interview", "--grades", &folder];
     run_grade(testkit::workspace_root(), &[&["adjust"], words, &options].concat())
 }
 
-fn import(store: &Store, text: &str) -> (Option<i32>, String) {
+pub(crate) fn import(store: &Store, text: &str) -> (Option<i32>, String) {
     let file = store.path.join("marks.csv");
     write_file(&file, text);
     adjust(store, &["--from", &file.to_string_lossy(), "--part", "lab2a"])

@@ -3,15 +3,20 @@
 
 use crate::course::{course, rubric};
 use crate::grades::{read_text, store, student};
+use crate::marks::{adjust, import};
 use crate::support::{
     kit, lab2a, load_grades, member, plain_checkout, run_grade, save_members, save_rubric,
     temp_dir, write_file, write_grades,
 };
 use grader::commands::course_files::track_removed_tests;
+use grader::grades::choices::{Choice, Choices, ChosenVersion};
+use grader::grades::gradebook::Member;
 use grader::grades::lock::Lock;
-use grader::grades::record::Status::{self, NotGraded, Passed};
+use grader::grades::record::Status::{self, Failed, NotGraded, Passed};
+use grader::grades::record::Test;
 use grader::grades::run_state::{Inputs, RunState};
 use grader::grades::store::Store;
+use grader::intake::{Concern, Flag, SubmissionTime, TimeSource};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -208,4 +213,70 @@ fn a_run_that_stopped_early_leaves_only_graded_parts_unfinished() {
     state.save(&store).expect("the folder is writable");
     RunState::finish(&store, &["lab1".to_owned()]).expect("the folder is writable");
     assert_eq!(Vec::from_iter(RunState::load(&store).expect("readable").unfinished), ["lab2a"]);
+}
+
+#[test]
+fn a_deleted_list_is_a_change_and_an_input_out_of_sight_keeps_its_status() {
+    let root = temp_dir();
+    let class = root.path().join("class");
+    write_file(class.join("class.csv"), "id\nana\n");
+    let store = record_run(root.path());
+    let mut state = RunState::load(&store).expect("it is readable");
+    state.changes.shared.push("the kit".to_owned());
+    state.save(&store).expect("the folder is writable");
+    assert!(grade(&root, "export github", 0).contains("stale: the kit changed"));
+
+    std::fs::remove_file(class.join("class.csv")).expect("it exists");
+    assert!(grade(&root, "export github", 0).contains("class.csv and the kit changed"));
+    std::fs::remove_dir(class).expect("it is empty");
+    assert!(grade(&root, "export github", 0).contains("class.csv and the kit changed"));
+}
+
+#[test]
+fn a_choice_outlives_another_parts_flag_and_leaves_no_points_once_withdrawn() {
+    let mut results = student("ana", [Passed, Failed], "");
+    let chosen = lab2a(&mut results).clone();
+    results.parts.insert("lab2b".to_owned(), chosen.clone());
+    let (folder, store) = store(&[results]);
+    let mut ana = member("ana", "ana");
+    let flag = Flag { message: "Another branch is newer.".to_owned(), concern: Concern::Version };
+    ana.flags.insert("lab2b".to_owned(), vec![flag]);
+    save_members(&store, &[ana]);
+
+    let mut state = RunState::default();
+    state.inputs.submissions.insert("ana".to_owned(), "newer files".to_owned());
+    let test = Test {
+        name: "lab2a_01".to_owned(),
+        part: "lab2a".to_owned(),
+        points: 1.0,
+        description: String::new(),
+    };
+    state.plan("lab2a", chosen.conditions, &[test], &["ana".to_owned()]);
+    state.save(&store).expect("the folder is writable");
+    let time = jiff::Timestamp::UNIX_EPOCH;
+    let submitted = SubmissionTime { time, source: TimeSource::Commit, commit: None };
+    let version = ChosenVersion { submitted, files: chosen.files, notes: Vec::new() };
+    Choices::add(&store, "ana", "lab2a", Choice::Version(version)).expect("it is writable");
+
+    for (part, is_chosen) in [("lab2", true), ("lab2a", false)] {
+        grade(&folder, &format!("choose ana {part} --grades ."), 0);
+        let row = &load_grades(&store).rows[0];
+        assert_eq!(row.entries.contains_key("lab2a"), is_chosen);
+        assert!(row.flag_messages().is_empty());
+    }
+}
+
+#[test]
+fn points_go_to_the_student_rather_than_to_a_superseded_submission() {
+    let (folder, store) = store(&["team", "bob"].map(|id| student(id, [Passed; 2], "")));
+    let bob = Member { email: "bob@example.org".to_owned(), ..member("1002", "team") };
+    save_members(&store, &[bob, member("bob", "bob")]);
+    assert_eq!(adjust(&store, &["bob", "total", "1"]).0, Some(0));
+    assert_eq!(import(&store, "id,points\nbob,2\n").0, Some(0));
+    let rows = load_grades(&store).rows;
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| row.points("").points)), [15.5, 12.5]);
+    assert!(grade(&folder, "export gradescope bob --grades .", 0).contains("15.5"));
+
+    save_members(&store, &[Member { submission: None, ..member("bob", "") }]);
+    assert!(grade(&folder, "show bob --grades .", 0).contains("12.5"));
 }

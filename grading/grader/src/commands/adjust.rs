@@ -59,7 +59,7 @@ impl Adjuster {
         let mut adjusted = Vec::new();
         let mut duplicate = None;
         for position in lookup.find(name, Some(part))? {
-            let id = &lookup.member(position).id;
+            let id = &lookup.member(lookup.recipient(position)).id;
             let outcome = Adjustments::append(&store.path, self.adjustment(id, points));
             match outcome.map_err(CliError::usage)? {
                 AppendOutcome::Duplicate(adjustment) => duplicate = Some(adjustment),

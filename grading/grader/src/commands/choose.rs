@@ -46,7 +46,7 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
             )));
         }
         (_, None) => {
-            for student in &students {
+            for student in &without_unrelated_choices(&store, &students, &row)? {
                 dismiss_flags(&store, student, &row)?;
             }
             summary::write(&store)?
@@ -104,6 +104,32 @@ fn choose_commit(
     let files = SubmittedFiles::from_choice(store, &student.id, &version)?;
     regrade.work = vec![Work::Stored { files, parts }];
     regrade.grade(store, options)
+}
+
+/// Leaves out the parts with a chosen commit if another one has a flag. The command then answers
+/// that flag, and must not undo an earlier decision.
+fn without_unrelated_choices(
+    store: &Store,
+    students: &[Student],
+    row: &Row,
+) -> Result<Vec<Student>, CliError> {
+    let has_flags =
+        |part: &String| row.member.flags.get(part).is_some_and(|flags| !flags.is_empty());
+    let mut students = students.to_vec();
+    if !students.iter().flat_map(|student| student.parts.keys()).any(has_flags) {
+        return Ok(students);
+    }
+
+    let choices = Choices::load(store)?;
+    for Student { id, parts } in &mut students {
+        for part in Vec::from_iter(parts.keys().cloned()) {
+            if choices.version(id, &part).is_some() && !has_flags(&part) {
+                note!("the choice for {part} still applies. To withdraw it, name only that part");
+                parts.remove(&part);
+            }
+        }
+    }
+    Ok(students)
 }
 
 /// Dismisses the flags of these results, and withdraws any earlier choice of a commit.

@@ -68,6 +68,7 @@ impl Regrade {
     pub fn grade(self, destination: &Store, options: Options) -> Result<Gradebook, CliError> {
         let kit = Kit::discover()?;
         self.run(destination, &kit, options.clone())?;
+        kit.compare_with_releases(destination)?;
         update_kept(destination, &kit, options)?;
         EqualParts::update(destination, &kit.solution())?;
         summary::write(destination)

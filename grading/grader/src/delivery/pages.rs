@@ -12,7 +12,7 @@ use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::store::Store;
 use crate::intake::{self, Identity, Platform, Submission};
 use crate::page;
-use crate::people::{self, Adjustment, ClassList, Index, Person};
+use crate::people::{self, Adjustment, ClassList, Index};
 use crate::report::spreadsheet::escape_formula;
 use crate::report::{summary, visible};
 use crate::runner::seeds;
@@ -169,7 +169,8 @@ fn write_upload_archive(
     submissions: &[Submission],
     path: &Path,
 ) -> Result<ExitCode, CliError> {
-    let roster = roster(gradebook);
+    let people = gradebook.rows.iter().map(|row| row.member.listed_person()).collect();
+    let roster = ClassList { people, ..ClassList::default() };
     let index = Index::new(&roster.people);
     let unmatched = people::link(Some(&roster), submissions).unmatched;
 
@@ -231,19 +232,6 @@ fn warn_about_missing_pages(gradebook: &Gradebook, recipients: &BTreeSet<usize>)
             some_of(&without_page, "students")
         );
     }
-}
-
-/// Returns a person for each row. A row that is only named after its submission is nobody, because
-/// it would compete with the student who handed that in.
-fn roster(gradebook: &Gradebook) -> ClassList {
-    let mut roster = ClassList::default();
-    for Row { member, .. } in &gradebook.rows {
-        let person = member.person();
-        let id = member.submission.clone().unwrap_or_default();
-        let is_stand_in = person == Person { id, ..Person::default() };
-        roster.people.push(if is_stand_in { Person::default() } else { person });
-    }
-    roster
 }
 
 /// Returns who can read a page attached to this submission: one student, or the whole group in the

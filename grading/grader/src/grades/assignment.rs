@@ -73,9 +73,11 @@ impl<'a> Run<'a> {
         let MatchedStudent { person, submission } = student;
         let records = self.previous.iter().filter(|old| old.submission.is_some());
 
-        // An unlisted submission can have a student's ID, so prefer the same submission.
-        let namesakes = records.clone().filter(|old| old.id == person.id);
-        if let Some(record) = namesakes.min_by_key(|old| old.submission != *submission) {
+        // An unlisted submission can have a student's ID, so prefer the same submission, or none.
+        let namesakes = self.previous.iter().filter(|old| old.id == person.id);
+        let closest =
+            namesakes.min_by_key(|old| (old.submission != *submission, old.submission.is_none()));
+        if let Some(record) = closest.filter(|old| old.submission.is_some()) {
             return Some(record);
         }
         let mut unlisted = records.clone().filter(|old| !self.ids.contains(&old.id));

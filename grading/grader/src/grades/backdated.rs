@@ -24,6 +24,14 @@ impl Store {
         Ok(Fetches::of(submission, shared)?)
     }
 
+    /// Adds the fetches that another grades folder has stored for a submission.
+    pub(crate) fn copy_fetches(&self, source: &Store, id: &str) -> Result<(), CliError> {
+        let name = format!("{DIR}/{id}.json");
+        let Some(mut fetches) = source.read_json::<Fetches>(&name)? else { return Ok(()) };
+        fetches.merge(self.read_json(&name)?.unwrap_or_default());
+        self.save_fetches(id, &fetches)
+    }
+
     pub(crate) fn save_fetches(&self, id: &str, fetches: &Fetches) -> Result<(), CliError> {
         // The folder may already exist. Any other failure is reported by the write below.
         let _ = std::fs::create_dir(self.path.join(DIR));

@@ -54,6 +54,8 @@ pub(crate) struct Lookup {
     members: Vec<Member>,
     /// The members, without their groups.
     index: Index,
+    /// The same without the stand-ins and the students who have left.
+    enrolled: Index,
     /// The graded parts.
     parts: Vec<String>,
     folder: PathBuf,
@@ -67,12 +69,26 @@ impl Lookup {
 
         let without_group = |member: &Member| Person { group: String::new(), ..member.person() };
         let index = Index::new(&Vec::from_iter(members.iter().map(without_group)));
+        let enrolled = Index::new(&Vec::from_iter(
+            gradebook.rows.iter().map(|row| row.member.listed_person()),
+        ));
         let parts = gradebook.maxima().parts().map(str::to_owned).collect();
-        Ok(Lookup { members, index, parts, folder: store.path.clone() })
+        Ok(Lookup { members, index, enrolled, parts, folder: store.path.clone() })
     }
 
     pub(crate) fn member(&self, position: usize) -> &Member {
         &self.members[position]
+    }
+
+    /// Returns the row that gets the points meant for this one. A submission that counts for nobody
+    /// has a row too, and its ID is often its author's login.
+    pub(crate) fn recipient(&self, position: usize) -> usize {
+        let member = &self.members[position];
+        let authors = Vec::from_iter(self.enrolled.by_id(&member.id).into_iter().flatten());
+        match authors[..] {
+            [author] if member.is_stand_in() => *author,
+            _ => position,
+        }
     }
 
     /// Returns the rows of a student, or of the members of a team or submission. If teams change
@@ -89,6 +105,12 @@ impl Lookup {
             .resolve_name(name)
             .into_iter()
             .partition(|position| self.members[*position].standing.has_left);
+        // Of a student and an unassigned submission with the same ID, only the latter has results.
+        if let [student, stand_in] = students[..]
+            && self.members[student].id == self.members[stand_in].id
+        {
+            return Ok(vec![stand_in]);
+        }
         if students.len() == 1 {
             return Ok(students);
         }
@@ -154,9 +176,13 @@ impl Lookup {
         let is_derived = email.split('@').next() == Some(id.as_str());
         let id = if is_derived && self.index.resolve_id(email).is_some() { email } else { id };
 
-        let mut candidates = self.index.resolve_name(id);
+        let resolve = |cell: &str| -> BTreeSet<usize> {
+            let positions = self.index.resolve_name(cell).into_iter();
+            positions.map(|position| self.recipient(position)).collect()
+        };
+        let mut candidates = resolve(id);
         for cell in other_ids.iter().chain([email, name]) {
-            let matches = self.index.resolve_name(cell);
+            let matches = resolve(cell);
             if matches.is_empty() || candidates.is_empty() {
                 continue;
             }

@@ -119,6 +119,19 @@ impl Member {
         }
     }
 
+    /// Returns whether nothing but the ID of the submission is known, as for one that counts for
+    /// nobody in the class list.
+    pub(crate) fn is_stand_in(&self) -> bool {
+        self.person()
+            == Person { id: self.submission.clone().unwrap_or_default(), ..Person::default() }
+    }
+
+    /// Like [`Member::person`], but no name matches a stand-in, which would compete with the student
+    /// who handed in its submission.
+    pub(crate) fn listed_person(&self) -> Person {
+        if self.is_stand_in() { Person::default() } else { self.person() }
+    }
+
     /// Records when a part was due and when it was handed in, and with that whether it is late.
     pub fn set_timing(&mut self, part: &str, timing: Timing) {
         self.forget_timing(part);

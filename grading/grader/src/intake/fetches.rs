@@ -70,7 +70,7 @@ impl Fetches {
     }
 
     /// Adds other fetches, unless they are of another repository.
-    fn merge(&mut self, other: Fetches) {
+    pub(crate) fn merge(&mut self, other: Fetches) {
         if other.repository != self.repository {
             return;
         }

@@ -188,7 +188,8 @@ impl QuizGenerator<'_> {
             // A correct core gave too few questions, so ask about the tests' runs instead. A single
             // step may depend on hash order or a clock, but in a run the seed determines those.
             let about_runs = self.questions(&[topic, "--runs"], count, seed, used_keys)?;
-            Ok(about_runs.or(questions))
+            let length = |list: &anyhow::Result<Vec<Question>>| list.as_ref().map_or(0, Vec::len);
+            Ok(if length(&about_runs) > length(&questions) { about_runs } else { questions })
         })
     }
 

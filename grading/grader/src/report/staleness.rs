@@ -49,7 +49,7 @@ fn hash_text(mut bytes: Vec<u8>) -> String {
 }
 
 /// Records which inputs have changed since the last run, so that the grades and pages warn about
-/// it. Inputs that are not on this machine count as unchanged. If `only` names a submission, no
+/// it. Inputs that are not on this machine keep their status. If `only` names a submission, no
 /// other submission is read.
 pub(crate) fn check(store: &Store, only: Option<&str>) -> Result<(), CliError> {
     let checked = RunState::load(store)?;
@@ -90,17 +90,28 @@ fn find_changes(store: &Store, state: &RunState, only: Option<&str>) -> Result<C
     // Compare the course file, the rubric and the lists.
     let inputs = state.inputs.locate(store);
     for (path, recorded_hash) in &inputs.lists {
-        let Some(bytes) = read(path) else { continue };
-        // Kit 0.5.0 recorded the hash of the exact bytes.
-        if ![Some(kit_record::hash(&bytes)), Some(hash_text(bytes))].contains(recorded_hash) {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            changes.shared.push(name.into_owned());
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let has_changed = if let Some(bytes) = read(path) {
+            // Kit 0.5.0 recorded the hash of the exact bytes.
+            ![Some(kit_record::hash(&bytes)), Some(hash_text(bytes))].contains(recorded_hash)
+        } else if inputs.class.exists() && path.parent().is_some_and(Path::exists) {
+            // The file would be on this machine, so it has been deleted or never existed.
+            recorded_hash.is_some()
+        } else {
+            state.changes.shared.contains(&name)
+        };
+        if has_changed && !changes.shared.contains(&name) {
+            changes.shared.push(name);
         }
     }
 
+    let Ok(kit) = Kit::discover() else {
+        changes.shared.extend(state.changes.shared.iter().find(|name| *name == KIT_INPUT).cloned());
+        return Ok(changes);
+    };
+
     // The kit has changed if there are results, but no run with this version. Regrading one student
     // does not make the others current.
-    let Ok(kit) = Kit::discover() else { return Ok(changes) };
     let students = store.students()?;
     let results = students.iter().flat_map(|student| &student.parts);
     let mut runs =

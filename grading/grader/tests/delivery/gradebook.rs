@@ -413,6 +413,9 @@ fn every_guess_about_a_person_is_shown() {
         (vec![passing("1", "", "bo@a.edu")], "the match is not unique: 1."),
         (vec![passing("1", "", ""), passing("ana", "", "")], "not unique: ana → 1"),
         (vec![passing("1", "", "a.li@a.edu"), passing("ana", "", "")], "not unique: ana → 1"),
+        (vec![passing("1", "Anabel Li", ""), passing("ana", "", "")], "not unique: ana → 1"),
+        (vec![passing("1", "", "bo@a.edu"), passing("ana", "", "")], "ana@a.edu,-\n"),
+        (vec![passing("7", "Ana Li", ""), passing("ana", "", "")], "ana@a.edu,-\n"),
         (vec![row("1", "", "", &[]), passing("ana", "", "")], "ana@a.edu,-\n"),
         (vec![row("1", "", "", &[]), passing("x", "", "")], "cells are now 0: Ana Li."),
     ] {

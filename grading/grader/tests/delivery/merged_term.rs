@@ -189,3 +189,53 @@ fn merged_grades_become_stale_too() {
     write_file(class.join("class.csv"), "id,extra days\nana,2\n");
     assert!(export().contains("stale: class.csv changed"));
 }
+
+#[test]
+fn kept_points_and_penalties_follow_teammates_to_their_new_ids() {
+    let folders = Folders::new("lab2b");
+    let with_email = |member, login| Member { email: format!("{login}@example.org"), ..member };
+    let old = [("cem", 1), ("dua", 4)].map(|(id, day)| with_email(handed_in(id, "ana", day), id));
+    save_members(&folders.out, &old);
+    save_rubric(&folders.out, &late_rubric());
+    for (code, status) in [("correct", Passed), ("a bug", Failed)] {
+        hand_in(&folders.out, "ana", "lab2a", code, status);
+        write_grades(&folders.out);
+    }
+
+    let new = [("1", "dua"), ("2", "cem")].map(|(id, login)| with_email(member(id, "ana"), login));
+    for store in &folders.machines {
+        save_members(store, &new);
+    }
+    assert_eq!(folders.merge(), "1 9, 2 10, ben 5");
+}
+
+#[test]
+fn a_submission_can_be_renamed_or_removed_between_merges() {
+    for (earlier, outcome) in [
+        (vec![member("ana", "old-name")], "ana 5, ben 5"),
+        (vec![member("ana", "ana"), handed_in("cem", "cem", 4)], "ana 5, ben 5, cem 4"),
+        (["ana", "cem", "dua"].map(|id| member(id, id)).to_vec(), "folder with --out\n"),
+    ] {
+        let folders = Folders::new("lab2a");
+        for id in earlier.iter().flat_map(|member| &member.submission) {
+            hand_in(&folders.out, id, "lab2a", "first try", Passed);
+        }
+        save_members(&folders.out, &earlier);
+        save_rubric(&folders.out, &late_rubric());
+        let merged = folders.merge();
+        assert!(merged.ends_with(outcome), "{merged}");
+    }
+}
+
+#[test]
+fn a_merge_records_the_fetches_and_the_work_that_it_replaces() {
+    let folders = Folders::new("lab2a");
+    let machine = &folders.machines[0];
+    hand_in(&folders.out, "ana", "lab2a", "correct", Passed);
+    hand_in(machine, "ana", "lab2a", "a bug", Failed);
+    let fetches = json!({ "repository": "class/ana", "times": [], "first_seen": {} });
+    write_file(machine.path.join("fetches/ana.json"), fetches.to_string());
+
+    assert_eq!(folders.merge(), "ana 5, ben 5");
+    assert!(folders.out.path.join("fetches/ana.json").is_file());
+}

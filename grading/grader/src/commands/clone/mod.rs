@@ -5,8 +5,9 @@ mod repository;
 
 use crate::cli::CloneArguments;
 use crate::commands::class::{CLASS_LIST, RUBRIC};
+use crate::intake::{Identity, Platform};
 use crate::naming;
-use crate::people::{ClassList, Person, Rubric};
+use crate::people::{ClassList, Index, Person, Rubric};
 use crate::report::summary::file_name;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
@@ -60,11 +61,10 @@ fn read_people(arguments: &CloneArguments) -> anyhow::Result<Vec<Person>> {
         );
     };
     let mut people = ClassList::load_people(&path, teams_setting(&arguments.class).as_deref())?;
-    people.retain(|person| !person.standing.has_left);
 
     // Compare teams as a run does, and use the first spelling of each.
     let mut spellings = BTreeMap::new();
-    for Person { group, .. } in &mut people {
+    for Person { group, .. } in people.iter_mut().filter(|person| !person.standing.has_left) {
         let first = spellings.entry(naming::normalize(group)).or_insert_with(|| group.clone());
         group.clone_from(first);
     }
@@ -72,6 +72,15 @@ fn read_people(arguments: &CloneArguments) -> anyhow::Result<Vec<Person>> {
     if let Some(pattern) = &arguments.url {
         if !pattern.contains("{id}") && !pattern.contains("{group}") {
             bail!("invalid --url: it contains neither `{{id}}` nor `{{group}}`");
+        }
+        let has_lab_teams = people.iter().any(|person| !person.standing.teams.is_empty());
+        let has_no_teams = people.iter().all(|person| person.group.is_empty());
+        if pattern.contains("{group}") && (has_lab_teams || has_no_teams) {
+            note!(
+                "`{{group}}` stands for the team in the column `group`, or else the student's ID. \
+                 To clone other teams, such as those of a single lab, pass --people with a list \
+                 that has only them in `group`"
+            );
         }
         for person in people.iter_mut().filter(|person| person.repository.is_empty()) {
             let group = if person.group.is_empty() { &person.id } else { &person.group };
@@ -104,10 +113,13 @@ fn teams_setting(class: &Path) -> Option<String> {
 
 /// Returns a repository for each student, or one for a team whose members name no other.
 fn plan(people: &[Person], arguments: &CloneArguments, failures: &mut Failures) -> Vec<Repository> {
+    // A run also matches folders to students who have left.
+    let index = Index::new(people);
+    let enrolled = people.iter().filter(|person| !person.standing.has_left);
+
     let mut repositories: Vec<Repository> = Vec::new();
-    for person in people {
-        let team: Vec<&Person> =
-            people.iter().filter(|other| is_same_team(person, other)).collect();
+    for person in enrolled.clone() {
+        let team = Vec::from_iter(enrolled.clone().filter(|other| is_same_team(person, other)));
         let mut members_with_url = team.clone();
         members_with_url.retain(|member| !member.repository.is_empty());
         if members_with_url.is_empty() {
@@ -122,7 +134,7 @@ fn plan(people: &[Person], arguments: &CloneArguments, failures: &mut Failures) 
             .iter()
             .all(|member| is_same_url(&member.repository, &person.repository));
         let name = if has_one_url && team.len() > 1 {
-            team_folder(members_with_url[0])
+            team_folder(members_with_url[0], people, &index)
         } else {
             student_folder(person)
         };
@@ -164,9 +176,15 @@ fn student_folder(person: &Person) -> String {
 }
 
 /// Returns a name by which the grader matches a folder to this member's team.
-fn team_folder(member: &Person) -> String {
+fn team_folder(member: &Person, people: &[Person], index: &Index) -> String {
+    // The team's name may also be another student's ID or name, which a run prefers.
+    let identity = Identity { identifiers: vec![member.group.clone()] };
+    let is_own_name = index
+        .find(Platform::Plain, &identity)
+        .is_ok_and(|owners| owners.iter().all(|owner| is_same_team(member, &people[*owner])));
+
     let without_spaces = member.group.replace(' ', "-");
-    if file_name(&without_spaces) == without_spaces {
+    if is_own_name && file_name(&without_spaces) == without_spaces {
         member.group.clone()
     } else {
         student_folder(member)

@@ -61,9 +61,19 @@ pub(super) fn match_people<'a>(people: &[Person], rows: &'a [Row]) -> Matches<'a
     let index = Index::new(people);
     let mut matches = Matches::default();
     let mut claims: BTreeMap<usize, Vec<Claim<'_>>> = BTreeMap::new();
+    // The entries that may be those of listed students, however weak the evidence.
+    let mut reserved: BTreeSet<usize> = BTreeSet::new();
     for row in rows {
-        match find_person(&index, people, &row.member) {
+        let member = &row.member;
+        if !member.is_stand_in() {
+            let ids = member.other_ids.iter().chain([&member.email, &member.id]);
+            reserved.extend(ids.filter_map(|id| index.by_id(id)).flatten());
+        }
+        match find_person(&index, people, member) {
             Lookup::Found(person, evidence) => {
+                if !member.is_stand_in() {
+                    reserved.insert(person);
+                }
                 claims.entry(person).or_default().push(Claim { row, evidence });
             }
             Lookup::Ambiguous => matches.ambiguous.push(row.member.display_name()),
@@ -75,7 +85,9 @@ pub(super) fn match_people<'a>(people: &[Person], rows: &'a [Row]) -> Matches<'a
         let describe = |row: &Row| {
             format!("{} → {}", row.member.display_name(), people[person].display_name())
         };
-        if let Some(position) = winner(&claims) {
+        if let Some(position) = winner(&claims)
+            && !(claims[position].row.member.is_stand_in() && reserved.contains(&person))
+        {
             let Claim { row, evidence } = claims.remove(position);
             matches.rows_by_person.insert(person, row);
             matches.by_evidence.entry(evidence).or_default().push(describe(row));

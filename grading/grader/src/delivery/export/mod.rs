@@ -112,11 +112,12 @@ fn select_row(store: &Store, student: Option<&str>) -> Result<Row, CliError> {
 
     // Scripts pass IDs. An exact one always works, and an unknown one must not select a student
     // whose name contains it.
-    if let Some(row) = rows.iter().find(|row| row.member.id == id) {
-        return Ok(row.clone());
+    let lookup = Lookup::new(store, &gradebook)?;
+    if let Some(position) = rows.iter().position(|row| row.member.id == id) {
+        return Ok(rows[lookup.recipient(position)].clone());
     }
     let person = Person { id: id.to_owned(), ..Person::default() };
-    let row = rows.get(Lookup::new(store, &gradebook)?.identify(&person)?);
+    let row = rows.get(lookup.identify(&person)?);
     row.cloned().ok_or_else(|| CliError::usage(format!("{id} has left the course")))
 }
 

@@ -3,6 +3,7 @@
 use super::folder::{Folder, graded_parts};
 use crate::delivery::shard::{Shard, ShardRecord};
 use crate::grades::member::SHARD_FILE;
+use crate::grades::row::Row;
 use crate::say::some_of;
 use anyhow::bail;
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,19 +125,27 @@ fn has_course_file(folder: &Folder) -> Option<bool> {
     Some(inputs.lists[inputs.course_path()?].is_some())
 }
 
-/// Fails if `out` has the grades of another class, or results for the merged parts that the merge
-/// would not replace.
+/// Fails if `out` seems to have the grades of another class: if the machines know none of its
+/// students, or fewer than half of those with results for the merged parts.
 fn check_same_class(machines: &[Folder], out: &Folder, owners: &Owners<'_>) -> anyhow::Result<()> {
+    let members = machines.iter().flat_map(|machine| &machine.members);
+    let ids = BTreeSet::from_iter(members.map(|member| &member.id));
+    let (known, unknown): (Vec<&Row>, Vec<&Row>) =
+        out.rows.iter().partition(|Row { member, .. }| {
+            ids.contains(&member.id) || member.submissions().any(|id| owners.contains_key(id))
+        });
+
     let parts = graded_parts(machines);
-    let mut members = machines.iter().flat_map(|machine| &machine.members);
-    let is_same_class = members.any(|new| out.members.iter().any(|old| old.id == new.id));
-    for (id, student) in out.students.iter().filter(|(id, _)| !owners.contains_key(id)) {
-        if !is_same_class || student.parts.keys().any(|part| parts.contains(part)) {
-            bail!(
-                "{out} contains grades for {id}, who is not in any of the input folders. \
-                 {OTHER_FOLDER}"
-            );
-        }
+    let count_affected = |rows: &[&Row]| {
+        rows.iter().filter(|row| row.student.parts.keys().any(|part| parts.contains(part))).count()
+    };
+    if let Some(row) = unknown.iter().find(|row| !row.student.parts.is_empty())
+        && (known.is_empty() || count_affected(&known) < count_affected(&unknown))
+    {
+        bail!(
+            "{out} contains grades for {}, who is not in any of the input folders. {OTHER_FOLDER}",
+            row.member.id
+        );
     }
     Ok(())
 }

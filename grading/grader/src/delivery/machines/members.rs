@@ -14,16 +14,17 @@ struct Record<'a> {
     member: &'a Member,
 }
 
-/// Returns all members of the class. For the parts that the machines have not graded, they keep
-/// what `out` has recorded.
+/// Returns all members of the class. For the parts and submissions that the machines have not
+/// graded, they keep what `out` has recorded.
 pub(super) fn merge(machines: &[Folder], out: &Folder) -> anyhow::Result<Vec<Member>> {
-    let new_parts = graded_parts(machines);
-    let old_parts = &out.parts() - &new_parts;
-    let students = records_by_student(machines);
-    let mut former = Vec::from_iter(out.members.iter().filter(|old| old.submission.is_some()));
+    let parts = &graded_parts(machines) | &out.parts();
+    let is_graded = |member: &Member, part: &str| {
+        machines.iter().any(|machine| machine.result(member, part).is_some())
+    };
+    let mut former = Vec::from_iter(&out.members);
 
     let mut members = Vec::new();
-    for records in &students {
+    for records in &records_by_student(machines) {
         // A student who submitted after one machine started is known only to later ones.
         let mut candidates = records.iter().map(|record| record.member);
         let submitted = candidates.find(|member| member.submission.is_some());
@@ -31,22 +32,23 @@ pub(super) fn merge(machines: &[Folder], out: &Folder) -> anyhow::Result<Vec<Mem
 
         let position = former.iter().position(|old| old.id == member.id);
         let old = position.map(|position| former.remove(position));
-        let old = old.filter(|_| !old_parts.is_empty());
-        if member.submission.is_none() {
-            member.submission = old.and_then(|old| old.submission.clone());
+        if let Some(old) = old {
+            member.submission = member.submission.or(old.submission.clone());
+            member.replaced.extend(old.replaced.clone());
         }
 
-        for part in &new_parts {
-            if let Some(source) = find_source(records, part)? {
+        for part in &parts {
+            let unchanged =
+                old.filter(|old| out.result(old, part).is_some() && !is_graded(old, part));
+            // The ledger can have work for a part that the student has lost.
+            let is_unassigned = old.is_some_and(|old| old.unsubmitted.contains(*part));
+            if let Some(source) = find_source(records, part)?.or(unchanged) {
                 member.copy_part(source, part);
-            } else if records.iter().any(|record| record.folder.result(&member, part).is_some()) {
+            } else if is_unassigned
+                || is_graded(&member, part)
+                || out.result(&member, part).is_some()
+            {
                 member.assign(part, None);
-            }
-        }
-        for part in &old_parts {
-            match old.filter(|old| out.result(old, part).is_some()) {
-                Some(old) => member.copy_part(old, part),
-                None => member.assign(part, None),
             }
         }
         members.push(member);
@@ -54,8 +56,7 @@ pub(super) fn merge(machines: &[Folder], out: &Folder) -> anyhow::Result<Vec<Mem
 
     // Without a class list, the machines do not know the students who have skipped this lab.
     former.retain(|old| {
-        old_parts.iter().any(|part| out.result(old, part).is_some())
-            && members.iter().all(|new| new.submission != old.submission)
+        old.submission.is_some() && members.iter().all(|new| new.submission != old.submission)
     });
     members.extend(former.into_iter().cloned());
     Ok(members)

@@ -17,6 +17,7 @@ use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::ledger::Ledger;
 use crate::grades::member::SHARD_FILE;
+use crate::grades::questions::command;
 use crate::grades::record::Student;
 use crate::grades::released::Releases;
 use crate::grades::run_notes::RunNotes;
@@ -48,6 +49,9 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     checks::check(&machines, &previous).map_err(CliError::usage)?;
     let mut members = members::merge(&machines, &previous).map_err(CliError::usage)?;
     warn_about_lists(&machines);
+
+    // Record the work that counts so far. The grades of an earlier kit have no ledger yet.
+    Ledger::record(&previous.store, &previous.rows)?;
 
     // The class list can have changed since the last merge.
     if !previous.members.is_empty() {
@@ -81,8 +85,23 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     if has_releases && let Ok(kit) = Kit::discover() {
         kit.compare_with_releases(&out)?;
     }
-    report(&out, &summary::write(&out)?);
+    let gradebook = summary::write(&out)?;
+    report(&out, &gradebook);
+    warn_about_kept_work(&gradebook);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Says how to regrade the kept work that no machine knew about. A merge runs no tests.
+fn warn_about_kept_work(gradebook: &Gradebook) {
+    let stale = gradebook.rows.iter().filter(|row| row.kept.values().any(|kept| kept.is_stale));
+    let ids = Vec::from_iter(stale.map(|row| &row.member.id));
+    if !ids.is_empty() {
+        note!(
+            "earlier work still counts for {}, but the machines have not graded it. Run `{}`",
+            some_of(&ids, "students"),
+            command(&gradebook.folder, "rerun STUDENT")
+        );
+    }
 }
 
 /// Assigns a folder's earlier work to today's students, as a run does. Returns the updated folder.
@@ -130,6 +149,7 @@ fn copy_results(student: &Student, folder: &Store, out: &Store) -> Result<(), Cl
     attempts.extend(folder.attempts(&student.id)?);
     attempts.sort_by_key(|attempt| attempt.submitted.time);
     out.save_attempts(&student.id, &attempts)?;
+    out.copy_fetches(folder, &student.id)?;
 
     let mut parts = out.student(&student.id)?.unwrap_or_default().parts;
     parts.extend(student.parts.clone());
