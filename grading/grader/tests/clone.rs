@@ -54,11 +54,13 @@ pub(crate) fn repositories_are_cloned_and_updated_whatever_their_branch() {
         "id;group;Repo URL\nana;;\nbob;;\neve;;\nx;Team 1;server/team\ny;Team 1;server/team\n";
     course.add("class/class.csv", list.as_bytes());
     // Eve's server has a default branch without commits, and Bob's clone has another name.
+    git(&course, "server/eve", "branch other");
     git(&course, "server/eve", "symbolic-ref HEAD refs/heads/unused");
     git(&course, ".", "clone -q server/bob class/lab2-bob");
     let options = ["--url", "server/{id}"];
     let output = clone(&course, &options, 0);
     assert!(output.contains("4 of 4 repositories") && output.contains("[4/4] "), "{output}");
+    assert!(output.contains("eve has no default branch; using `lab/2`"), "{output}");
 
     git(&course, "server/eve", "symbolic-ref HEAD refs/heads/lab/2");
     git(&course, "server/ana", "branch -m main trunk");

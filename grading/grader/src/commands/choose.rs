@@ -182,14 +182,15 @@ fn read_version(
     name: &str,
     arguments: &ChooseArguments,
 ) -> anyhow::Result<ChosenVersion> {
-    let class =
-        arguments.class.clone().unwrap_or(RunState::load(store)?.inputs.locate(store).class);
+    let state = RunState::load(store)?;
+    let class = arguments.class.clone().unwrap_or(state.inputs.locate(store).class);
     let no_repository = || {
         format!(
             "cannot find a repository of {id}. Specify the folder with the submissions with --class"
         )
     };
-    let submissions = intake::find(&class).with_context(no_repository)?.submissions;
+    let submissions =
+        intake::find_again(&class, &state.names).with_context(no_repository)?.submissions;
     let submission =
         submissions.iter().find(|submission| submission.id == id).with_context(no_repository)?;
     let history = History::open(submission, &kit.student_files)

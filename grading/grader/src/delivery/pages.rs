@@ -9,6 +9,7 @@ use crate::delivery::bundle;
 use crate::delivery::cli::PagesArguments;
 use crate::disk::{ensure_empty, ensure_not_input};
 use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::intake::{self, Identity, Platform, Submission};
 use crate::page;
@@ -45,7 +46,8 @@ pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
             write_folder(&gradebook, pages, arguments.out.as_deref().unwrap_or(Path::new("pages")))
         }
         Some(class) => {
-            let contents = intake::find(class).map_err(CliError::usage)?;
+            let known = RunState::load(&store)?.names;
+            let contents = intake::find_again(class, &known).map_err(CliError::usage)?;
             let path = arguments.out.as_deref().unwrap_or(Path::new("pages.zip"));
             ensure_not_input(path, class, "the submissions")?;
             let feedback = Feedback { rows: visible::for_students(&store, &gradebook)?, pages };

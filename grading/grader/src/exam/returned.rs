@@ -9,6 +9,7 @@ use crate::cli::{ExamArguments, RunArguments};
 use crate::commands::class;
 use crate::grades::gradebook::{Gradebook, Member};
 use crate::grades::record::{PartResult, Status, format_points};
+use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::intake::{self, Platform, Submission};
 use crate::interview::folder_option;
@@ -97,8 +98,11 @@ pub fn award_points(
 ) -> Result<(), CliError> {
     let folders = Folders::new(out).map_err(CliError::usage)?;
     let class = members(store)?;
-    let submissions = intake::find(returned_dir).map_err(CliError::usage)?.submissions;
-    let results = Gradebook::load(&Store::open(&folders.grades)?)?;
+    let exam_store = Store::open(&folders.grades)?;
+    let known = RunState::load(&exam_store)?.names;
+    let submissions =
+        intake::find_again(returned_dir, &known).map_err(CliError::usage)?.submissions;
+    let results = Gradebook::load(&exam_store)?;
     let exams = match_exams(&class, &submissions, &results, part);
     let earlier = Adjustments::load(&store.path).map_err(CliError::usage)?;
 

@@ -121,7 +121,7 @@ fn find_changes(store: &Store, state: &RunState, only: Option<&str>) -> Result<C
     }
 
     // Compare each submission's lab files.
-    let Ok(class) = intake::find(&inputs.class) else { return Ok(changes) };
+    let Ok(class) = intake::find_again(&inputs.class, &state.names) else { return Ok(changes) };
     changes
         .submissions
         .retain(|id| class.submissions.iter().any(|submission| submission.id == *id));
