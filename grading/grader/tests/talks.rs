@@ -185,11 +185,16 @@ fn a_returned_exam_counts_only_for_the_student_who_got_it() {
         ("CS/7", "CS_7", Some(10.0)),
         ("José", "José", Some(0.0)),
         ("lee@a.example", "lee@a.example", Some(10.0)),
+        ("1002", "bob", Some(10.0)),
         ("lee", "owls", None),
         ("kim", "owls", None),
     ];
-    let (_folder, store) = store(&[student("team", [Passed; 2], "")]);
-    let class = cases.map(|(id, ..)| Member { group: "owls".to_owned(), ..member(id, "team") });
+    let (_folder, store) = store(&["team", "bob"].map(|id| student(id, [Passed; 2], "")));
+    // The submission `bob` counts for nobody, but has the login of 1002.
+    let class = cases.map(|(id, ..)| {
+        let other_ids = if id == "1002" { vec!["bob".to_owned()] } else { Vec::new() };
+        Member { group: "owls".to_owned(), other_ids, ..member(id, "team") }
+    });
     save_members(&store, &class);
 
     let root = temp_dir();

@@ -8,6 +8,7 @@ use super::folders::{ANSWER_FILE, Folders, HEADER_PREFIX};
 use crate::cli::{ExamArguments, RunArguments};
 use crate::commands::class;
 use crate::grades::gradebook::{Gradebook, Member};
+use crate::grades::lookup::Lookup;
 use crate::grades::record::{PartResult, Status, format_points};
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
@@ -56,8 +57,12 @@ pub(super) fn main(
     Ok(ExitCode::SUCCESS)
 }
 
+/// Returns the class, without the rows that would take a student's points.
 fn members(store: &Store) -> Result<Vec<Member>, CliError> {
-    Ok(Gradebook::load(store)?.rows.into_iter().map(|row| row.member).collect())
+    let gradebook = Gradebook::load(store)?;
+    let lookup = Lookup::new(store, &gradebook)?;
+    let positions = (0..gradebook.rows.len()).filter(|row| lookup.recipient(*row) == *row);
+    Ok(positions.map(|position| lookup.member(position).clone()).collect())
 }
 
 /// Fails if the exam has bugs only in other parts. This part's tests could pass without any fix.
