@@ -438,7 +438,12 @@ fn match_submissions(
         ));
     }
 
-    let (mut roster, times) = list_paths.load(rubric)?;
+    // A mistake in the rubric can explain one in a list, so an error must not hide its notes.
+    let (mut roster, times) = list_paths.load(rubric).inspect_err(|_| {
+        for note in &rubric.notes {
+            note!("{note}");
+        }
+    })?;
     if let Some(roster) = &mut roster {
         roster.prepare_for(parts).map_err(CliError::usage)?;
     }
