@@ -63,8 +63,14 @@ pub(super) fn assign(submissions: &mut [Submission], known: &KnownNames) {
     let mut ids = Ids::default();
     let mut new = Vec::new();
     for submission in submissions {
+        // A run for `lab2-ana` alone cannot tell that this is the `ana` of earlier labs.
+        let short_id = base_id(submission);
+        let is_known_student = short_name(submission).is_some()
+            && !claims.contains_key(&short_id)
+            && known.0.values().any(|reading| reading.id == short_id);
+
         match known.0.get(&key(submission)) {
-            Some(reading) if claims[&reading.id] == 1 => {
+            Some(reading) if claims[&reading.id] == 1 && !is_known_student => {
                 ids.reserve(&reading.id);
                 restore(submission, reading);
             }

@@ -125,11 +125,21 @@ fn class_inside(entry: &Entry, levels: usize) -> Option<NestedClass> {
     Some(NestedClass { entries, notes })
 }
 
-/// Counts the entries with code, except for copies that are named after a lab, such as `lab2a`.
+/// Counts the entries with code, except for a student's copies for each lab, such as `lab2a` and
+/// `lab3-kv`. In a class, several entries have the same label: `lab3-ana` and `lab3-bo`.
 fn student_count(entries: &[Entry]) -> usize {
-    let is_lab =
-        |name: &str| name.to_lowercase().starts_with("lab") && name.len() <= "lab-2a".len();
-    other_work(entries).iter().filter(|entry| !is_lab(&entry.name)).count()
+    let labels = Vec::from_iter(other_work(entries).iter().map(|entry| lab_label(&entry.name)));
+    let is_shared = |label| labels.iter().filter(|other| *other == label).count() > 1;
+    labels.iter().filter(|label| label.is_none() || is_shared(*label)).count()
+}
+
+/// Returns the number of the lab or version with which a name starts: `2a` for `Lab-2A-raft`.
+fn lab_label(name: &str) -> Option<String> {
+    let name = name.to_lowercase();
+    let rest = ["lab", "hw", "v"].iter().find_map(|prefix| name.strip_prefix(prefix))?;
+    let label = rest.split(|ch: char| !ch.is_alphanumeric()).find(|word| !word.is_empty())?;
+    let is_number = label.len() <= 2 && label.starts_with(|ch: char| ch.is_ascii_digit());
+    is_number.then(|| label.to_owned())
 }
 
 /// Returns whether these entries are the work of one student. The majority decides, so that a stray

@@ -384,6 +384,9 @@ fn every_guess_about_a_column_is_shown() {
         ("Lab 2 (A) (7)", "may mean more or less than lab2."),
         ("Lab 2A+2B (7)", "may mean more or less than lab2a."),
         ("Lab 2 and Lab 3", "may mean more or less than lab2."),
+        ("Lab 2 (parts A and C)", "may mean more or less than lab2."),
+        ("Lab 2, 3 (Raft)", "may mean more or less than lab2."),
+        ("Lab 2 (1 of 2)", "may mean more or less than lab2."),
         ("Lab 2.5", "may mean more or less than lab2."),
         ("Lab 2A", "No column was chosen for lab2b."),
     ] {

@@ -34,6 +34,12 @@ fn a_wrapped_class_is_found_or_noted() {
     assert_eq!(ids(&class(&["ana/new/x.rs", "ana/old/x.rs", "bo/x.pdf"]).find()), ["ana", "bo"]);
     let labs = ["ana/.git/HEAD", "ana/lab1/x.rs", "ana/lab2a/x.rs", "ana/lab2b/x.rs"];
     assert_eq!(ids(&class(&labs).find()), ["ana"]);
+    for names in
+        [["lab1-mapreduce", "lab2-raft", "lab3-kv"], ["hw1", "hw2", "hw3"], ["v1", "v2", "final"]]
+    {
+        let [first, second, third] = names.map(|name| format!("ana/{name}/x.rs"));
+        assert_eq!(ids(&class(&["ana/.git/HEAD", &first, &second, &third]).find()), ["ana"]);
+    }
 }
 
 #[test]
@@ -82,4 +88,17 @@ fn versions_with_the_same_path_are_named_by_their_upload() {
         &extract(&fixture.find().submissions[0], &student_file_list()).notes,
         "from `ana_11_501_election.rs` was used, not `election.rs` from `ana_11_500_election.rs`",
     );
+}
+
+#[test]
+fn a_run_for_one_student_does_not_split_their_grades() {
+    for early in ["lab2-ana/x.rs", "lab2-cem/x.rs"] {
+        let lab = |lab: &str| ["ana", "bo", "cem"].map(|name| format!("{lab}-{name}/x.rs"));
+        let mut known = KnownNames::default();
+        known.record(&class(&lab("lab1").each_ref().map(String::as_str)).find().submissions);
+        known.record(&class(&[early]).find().submissions);
+
+        let whole = class(&lab("lab2").each_ref().map(String::as_str));
+        assert_eq!(ids(&find_again(whole.path(), &known).expect("a class")), ["ana", "bo", "cem"]);
+    }
 }

@@ -274,9 +274,15 @@ fn changes_scope(name: &str, rest: &str, graded_parts: &[String]) -> bool {
             && parts.is_empty()
         {
             // A digit continues the name in `Lab 2.5` and `Lab 2 and 3`, but not in `Lab 2 (5%)`.
+            let after = after.trim_start_matches(|ch: char| ch.is_ascii_digit() || ch == '.');
+            let has_unit =
+                ["%", "pt", "point", "mark"].iter().any(|unit| after.trim().starts_with(unit))
+                    || after
+                        .strip_prefix('-')
+                        .is_some_and(|word| word.starts_with(char::is_alphabetic));
             return [".", "-", "/"].contains(&gap)
                 || gap.contains(|ch: char| ch.is_alphabetic() || "+&".contains(ch))
-                || after.trim().is_empty();
+                || !has_unit;
         }
     }
 
@@ -284,7 +290,9 @@ fn changes_scope(name: &str, rest: &str, graded_parts: &[String]) -> bool {
     let (Some(first), Some(last)) = (parts.first(), parts.last()) else { return false };
     let mut own =
         graded_parts.iter().filter(|part| part.starts_with(name) && !has_parts(part, graded_parts));
-    parts.iter().any(|part| !part.starts_with(name)) || own.any(|part| part < first || part > last)
+    let is_range = rest.contains(['-', '–']) || words(rest).any(|word| word == "to");
+    let is_named = |part| parts.contains(part) || (is_range && first < part && part < last);
+    parts.iter().any(|part| !part.starts_with(name)) || !own.all(is_named)
 }
 
 fn has_parts(name: &str, graded_parts: &[String]) -> bool {
