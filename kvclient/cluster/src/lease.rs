@@ -22,6 +22,10 @@ pub struct HeldLease {
 }
 
 impl HeldLease {
+    pub(crate) fn new(id: LeaseId, ttl: Duration, renewed_at: Instant) -> HeldLease {
+        HeldLease { id, ttl, renewed_at: Cell::new(renewed_at), renewal: Notify::new() }
+    }
+
     fn deadline(&self) -> Instant {
         self.renewed_at.get() + self.ttl / 2
     }
@@ -37,7 +41,7 @@ impl HeldLease {
     }
 
     /// Renews the lease periodically until it is lost, then returns the reason.
-    async fn keep_alive(&self, client: &StoreClient, subject: &str) -> Failure {
+    pub(crate) async fn keep_alive(&self, client: &StoreClient, subject: &str) -> Failure {
         let mut sent_at = self.renewed_at.get();
         loop {
             // Count from the last request, as the deadline does: its reply may have been slow.
@@ -75,14 +79,9 @@ pub async fn with_lease<T>(
     seconds: u32,
     work: impl AsyncFnOnce(&HeldLease) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let renewed_at = Cell::new(Instant::now());
+    let sent_at = Instant::now();
     let id = client.grant(seconds).await?;
-    let lease = HeldLease {
-        id,
-        ttl: Duration::from_secs(seconds.into()),
-        renewed_at,
-        renewal: Notify::new(),
-    };
+    let lease = HeldLease::new(id, Duration::from_secs(seconds.into()), sent_at);
     let result = portable_tokio::select! {
         // Poll the lease first: a command that was terminated because the lease was lost must not
         // count as successful.

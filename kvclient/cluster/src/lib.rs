@@ -1,5 +1,5 @@
-//! Connects programs to a running cluster. [`Cluster`] manages the connections to its servers and
-//! creates clients whose writes are applied at most once.
+//! Connects programs to a running cluster. Applications use [`client::Client`]. Below it,
+//! [`Cluster`] manages the connections to the servers, on a single thread.
 //!
 //! Invariants
 //! - Every connection starts with a [`handshake`], so a server that belongs to another cluster or
@@ -10,6 +10,7 @@
 
 pub mod auth;
 pub mod backup;
+pub mod client;
 mod cluster;
 mod deprecated;
 pub mod handshake;

@@ -1,6 +1,7 @@
 //! A client of the store that tries the servers until one executes a request or the timeout
 //! expires.
 
+use crate::auth::AuthRequest;
 use crate::cluster::{Cluster, Options, describe_rpc_error};
 use crate::protocol::{Consistency, Events, NodeClient, NodeError};
 use futures::StreamExt;
@@ -8,16 +9,18 @@ use kv_store::auth::AuthError;
 use kv_store::{Answer, Command, CommandError, Keys, LeaseId, Read, Revision};
 use kvclient::KvError;
 use labrpc::context;
+use labrpc::tcp::Unreachable;
 use portable_tokio::time::{Instant, sleep, timeout_at};
 use raftlab_types::KvOutcome;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::time::Duration;
 use tarpc::client::RpcError;
 
 /// Timeout for a response from one server.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay between retry rounds.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Maximum time that a server may hold a watch request before responding.
 const WATCH_TIMEOUT_MS: u64 = 4_000;
 
@@ -62,7 +65,8 @@ impl From<KvError> for Failure {
     }
 }
 
-/// A cluster and the timeout for requests to it.
+/// A cluster and the timeout for requests to it. It must run inside a `LocalSet`; elsewhere, use
+/// [`Client`](crate::client::Client).
 pub struct StoreClient {
     /// The connections.
     pub cluster: Cluster,
@@ -203,6 +207,31 @@ impl StoreClient {
         }
     }
 
+    /// Fails if a server rejects this client's login, so that a wrong password is not retried until
+    /// the timeout.
+    pub async fn check_login(&self) -> Result<(), Failure> {
+        let whoami = async |node: &NodeClient| node.auth(context(), AuthRequest::WhoAmI).await;
+        let mut answers = self.cluster.answers(&whoami);
+        while let Some((_, answer)) = answers.next().await {
+            match answer {
+                Ok(Ok(_)) => break,
+                Ok(Err(NodeError::Auth(error))) => return Err(Failure::Usage(error.to_string())),
+                // A client without a certificate is refused during the handshake. A refusal for
+                // lack of a leader says nothing about the login.
+                Err(RpcError::Send(error)) if self.options.credentials.is_some() => {
+                    if let Some(Unreachable { why, .. }) = error.downcast_ref::<Unreachable>()
+                        && why.kind() == ErrorKind::PermissionDenied
+                        && why.to_string() != NodeError::NoLeader.to_string()
+                    {
+                        return Err(Failure::Usage(why.to_string()));
+                    }
+                }
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
     /// Reads from the store.
     pub async fn find(&self, read: &Read, consistency: Consistency) -> Result<Answer, Failure> {
         let answer =
@@ -248,18 +277,19 @@ impl StoreClient {
     /// Returns the next events, or an empty result if none occur within a few seconds. Retries
     /// until a server responds.
     pub async fn next_events(&self, keys: &Keys, from: Revision) -> Result<Events, Failure> {
-        // The response must arrive before the server is considered unresponsive.
-        let within_ms = WATCH_TIMEOUT_MS.min(self.timeout.as_millis() as u64 / 2);
+        let within_ms = self.watch_timeout_ms();
         self.retry_forever(async || self.events(keys, Some(from), within_ms).await).await
+    }
+
+    /// Returns how long a server may hold a watch request without being considered unresponsive.
+    pub(crate) fn watch_timeout_ms(&self) -> u64 {
+        WATCH_TIMEOUT_MS.min(self.timeout.as_millis() as u64 / 2)
     }
 
     /// Creates a lease with this TTL.
     pub async fn grant(&self, seconds: u32) -> Result<LeaseId, Failure> {
         loop {
-            let random = getrandom::u64()
-                .map_err(|error| Failure::Usage(format!("cannot choose a lease ID: {error}")))?;
-            // Make the ID positive: 0 means "no lease".
-            let lease = (random >> 1).max(1) as LeaseId;
+            let lease = random_lease_id()?;
             match self.execute(&Command::Grant { lease, seconds: seconds.into() }).await {
                 Ok(_) => return Ok(lease),
                 // Another client has chosen the same random ID.
@@ -282,4 +312,11 @@ impl StoreClient {
     pub async fn revoke(&self, lease: LeaseId) -> Result<(), Failure> {
         self.execute(&Command::Revoke(lease)).await.map(drop)
     }
+}
+
+pub(crate) fn random_lease_id() -> Result<LeaseId, Failure> {
+    let random = getrandom::u64()
+        .map_err(|error| Failure::Usage(format!("cannot choose a lease ID: {error}")))?;
+    // Make the ID positive: 0 means "no lease".
+    Ok((random >> 1).max(1) as LeaseId)
 }

@@ -1,20 +1,14 @@
 //! How `kv` proves who it is: with a certificate, a password or a token.
 
 use crate::Failure;
-use crate::requester::Requester;
 use console::Term;
-use futures::StreamExt;
-use kv_cluster::auth::{AuthRequest, Credentials};
-use kv_cluster::protocol::NodeError;
+use kv_cluster::auth::Credentials;
 use kv_cluster::tls::rotation::DEFAULT_CLIENTS;
-use kv_cluster::{Files, NodeClient, Tls};
+use kv_cluster::{Files, Tls};
 use kv_store::auth::Secret;
-use labrpc::context;
-use labrpc::tcp::Unreachable;
 use std::env;
-use std::io::{self, BufRead, ErrorKind, IsTerminal, Read};
+use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::{Path, PathBuf};
-use tarpc::client::RpcError;
 
 /// How much of standard input is read for a password. The server refuses far shorter ones.
 const MAX_PASSWORD_INPUT_BYTES: u64 = 4096;
@@ -139,32 +133,5 @@ pub(crate) fn new_password(user: &str) -> Result<Secret<String>, Failure> {
             "the password is empty. Type one, or pass it on standard input".to_owned(),
         )),
         password => Ok(Secret(password.to_owned())),
-    }
-}
-
-impl Requester {
-    /// Fails if a server rejects this client's login, so that a wrong password is not retried until
-    /// the timeout.
-    pub(crate) async fn check_login(&self) -> Result<(), Failure> {
-        let whoami = async |node: &NodeClient| node.auth(context(), AuthRequest::WhoAmI).await;
-        let mut answers = self.cluster.answers(&whoami);
-        while let Some((_, answer)) = answers.next().await {
-            match answer {
-                Ok(Ok(_)) => break,
-                Ok(Err(NodeError::Auth(error))) => return Err(Failure::Usage(error.to_string())),
-                // A client without a certificate is refused during the handshake. A refusal for
-                // lack of a leader says nothing about the login.
-                Err(RpcError::Send(error)) if self.options.credentials.is_some() => {
-                    if let Some(Unreachable { why, .. }) = error.downcast_ref::<Unreachable>()
-                        && why.kind() == ErrorKind::PermissionDenied
-                        && why.to_string() != NodeError::NoLeader.to_string()
-                    {
-                        return Err(Failure::Usage(why.to_string()));
-                    }
-                }
-                Ok(Err(_)) | Err(_) => {}
-            }
-        }
-        Ok(())
     }
 }

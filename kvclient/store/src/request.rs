@@ -83,6 +83,12 @@ pub struct Put {
 }
 
 impl Put {
+    /// Returns a put without a lease, which does not return the previous pair.
+    pub fn new(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Put {
+        let value = Some(Bytes::from(&value));
+        Put { key: Bytes::from(&key), value, lease: Some(NO_LEASE), previous: false }
+    }
+
     /// Whether it preserves the key's value or lease, so that the key must exist.
     pub(crate) fn requires_existing_key(&self) -> bool {
         self.value.is_none() || self.lease.is_none()

@@ -13,7 +13,11 @@ type StalledConnections = Arc<Mutex<Option<Vec<TcpStream>>>>;
 
 /// Starts a proxy in front of a server and returns the proxy's address. The proxy drops responses
 /// to requests that contain `marker`.
-fn start_lossy_proxy(server: &str, marker: &'static str, stalled: &StalledConnections) -> String {
+pub(super) fn start_lossy_proxy(
+    server: &str,
+    marker: &'static str,
+    stalled: &StalledConnections,
+) -> String {
     let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = socket.local_addr().expect("the socket is bound").to_string();
     let server = server.to_owned();

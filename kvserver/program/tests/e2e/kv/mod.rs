@@ -14,6 +14,7 @@ mod lost_response;
 #[cfg(unix)]
 mod restart;
 mod rotation;
+mod rust_client;
 mod status;
 mod tls;
 mod unresponsive;
