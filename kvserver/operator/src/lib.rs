@@ -20,6 +20,7 @@ pub mod resource;
 mod run;
 mod servers;
 mod status;
+mod stored_cluster;
 
 pub use api::{Api, StepError};
 pub use refusal::StepRefusal;

@@ -170,7 +170,7 @@ pub struct Condition {
     /// `Ready`, `Refused` or `Warning`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// `True` or `False`.
+    /// `True`, `False` or `Unknown`.
     pub status: String,
     /// The machine-readable reason.
     pub reason: String,

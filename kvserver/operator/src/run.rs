@@ -10,6 +10,7 @@ use crate::refusal::StepRefusal;
 use crate::report::{NO_STEP, StepMessage, explain_problem, messages_after, messages_before};
 use crate::resource::RaftCluster;
 use crate::status::{Round, publish};
+use crate::stored_cluster::StoredCluster;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt;
@@ -36,7 +37,7 @@ const REFUSAL_LIFETIME: Duration = RETRY_INTERVAL.saturating_mul(3);
 pub async fn run(api: Api) -> Result<(), StepError> {
     let mut cluster_tasks: BTreeMap<String, JoinHandle<()>> = BTreeMap::new();
     loop {
-        match api.list::<RaftCluster>("").await {
+        match api.list::<StoredCluster>("").await {
             Ok(clusters) => {
                 cluster_tasks.retain(|_, task| !task.is_finished());
                 for cluster in clusters {
@@ -110,9 +111,9 @@ async fn manage(api: Api, name: String, uid: String) {
     let mut round_state = RoundState::default();
     let mut last_error = None;
     loop {
-        let result = match api.get::<RaftCluster>(&name).await {
-            Ok(Some(mut cluster)) if cluster.uid().as_ref() == Some(&uid) => {
-                run_round_or_report(&api, &mut cluster, &mut round_state).await
+        let result = match api.get::<StoredCluster>(&name).await {
+            Ok(Some(cluster)) if cluster.uid().as_ref() == Some(&uid) => {
+                run_round_or_report(&api, cluster, &mut round_state).await
             }
             // The resource is gone, or another one has taken its name.
             Ok(_) => return,
@@ -134,10 +135,16 @@ async fn manage(api: Api, name: String, uid: String) {
 /// Like [`run_round`], but publishes a refusal in the status instead of returning it.
 async fn run_round_or_report(
     api: &Api,
-    cluster: &mut RaftCluster,
+    stored: StoredCluster,
     round_state: &mut RoundState,
 ) -> Result<Duration, StepError> {
-    match run_round(api, cluster, round_state).await {
+    let spec = stored.parse_spec();
+    let cluster = &mut stored.with_spec(spec.clone().ok());
+    let result = match spec {
+        Ok(_) => run_round(api, cluster, round_state).await,
+        Err(refusal) => Err(StepError::Refused(refusal)),
+    };
+    match result {
         Err(StepError::Refused(refusal)) => {
             let message = StepMessage::new(NO_STEP, refusal.message.clone());
             publish(api, cluster, None, message, Some(&refusal)).await?;

@@ -7,6 +7,7 @@ use crate::plan::{Stage, Step};
 use crate::refusal::StepRefusal;
 use crate::report::{NO_STEP, StepMessage};
 use crate::resource::{Condition, RaftCluster, SAFE_MODE, Status, is_lesson_mode};
+use crate::stored_cluster::StoredCluster;
 use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
@@ -52,18 +53,24 @@ pub(crate) async fn publish(
     let (reason, refusal_message) =
         refusal.map_or(("CannotBeDone", ""), |refusal| (refusal.reason, &refusal.message));
     let warning = size_warning(resource.spec.replicas).unwrap_or_default();
-    let availability = if has_leader { "The cluster accepts writes" } else { "There is no leader" };
+    let ready = if !has_leader {
+        condition(&old, "Ready", Some(false), "Leader", "There is no leader")
+    } else if round.is_none() {
+        condition(&old, "Ready", None, "Leader", "The operator is not checking the servers")
+    } else {
+        condition(&old, "Ready", Some(true), "Leader", "The cluster has a leader")
+    };
     status.conditions = vec![
-        condition(&old, "Ready", has_leader, "Leader", availability),
-        condition(&old, "Refused", refusal.is_some(), reason, refusal_message),
-        condition(&old, "Warning", !warning.is_empty(), "EvenSize", &warning),
+        ready,
+        condition(&old, "Refused", Some(refusal.is_some()), reason, refusal_message),
+        condition(&old, "Warning", Some(!warning.is_empty()), "EvenSize", &warning),
     ];
     status.problem = if refusal.is_some() { refusal_message } else { &warning }.to_owned();
 
     if status == old {
         return Ok(());
     }
-    api.patch_status::<RaftCluster>(&resource.name_any(), &status).await?;
+    api.patch_status::<StoredCluster>(&resource.name_any(), &status).await?;
 
     // Emit a new message as a normal event, unless it is the refusal, which is a warning below.
     if status.message != old.message && status.message != refusal_message {
@@ -152,8 +159,18 @@ fn retained_objects(observation: &Observation) -> Vec<String> {
 }
 
 /// Returns a condition. It keeps its transition time from `old` if its status is unchanged.
-fn condition(old: &Status, kind: &str, is_true: bool, reason: &str, message: &str) -> Condition {
-    let status = if is_true { "True" } else { "False" };
+fn condition(
+    old: &Status,
+    kind: &str,
+    is_true: Option<bool>,
+    reason: &str,
+    message: &str,
+) -> Condition {
+    let status = match is_true {
+        Some(true) => "True",
+        Some(false) => "False",
+        None => "Unknown",
+    };
     let previous =
         old.conditions.iter().find(|previous| previous.kind == kind && previous.status == status);
     let changed_at = previous

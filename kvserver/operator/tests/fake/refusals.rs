@@ -126,6 +126,28 @@ fn clusters_with_similar_names_have_separate_services() {
 }
 
 #[test]
+fn a_malformed_resource_is_reported_and_stops_no_other() {
+    for resources in [json!({ "requests": { "limits": { "cpu": 1 } } }), json!({ "claims": true })]
+    {
+        block_on_local(async {
+            let spec = json!({ "image": "none", "resources": resources });
+            let kubernetes = Kubernetes::with_cluster(&spec);
+            let mut other = kubernetes.cluster();
+            other["metadata"] = json!({ "name": "other" });
+            other["spec"] = json!({ "image": "none", "replicas": 1 });
+            other["status"] = json!({ "conditions": "edited by hand" });
+            kubernetes.api.lock().create("raftclusters", other).expect("the name is free");
+
+            kubernetes.start_operator();
+            kubernetes.wait_for_refusal("InvalidSpec", "cannot read spec.resources").await;
+            let has_pod = || kubernetes.api.lock().get("pods", "other-s1").is_some();
+            kubernetes.wait_until("the other cluster has a pod", has_pod).await;
+            assert_eq!(kubernetes.servers().len(), 1);
+        });
+    }
+}
+
+#[test]
 fn legacy_cluster_is_adopted_without_a_restart() {
     block_on_local(async {
         let kubernetes =
