@@ -196,10 +196,8 @@ impl Cluster {
         let deadline = Instant::from_std(deadline.into());
         loop {
             let mut reason = NodeError::NoLeader;
-            // Servers that did not respond last time are tried last.
-            let mut nodes: Vec<_> = self.nodes().iter().collect();
-            nodes.sort_by_key(|(address, _)| self.rotation.is_unresponsive(address));
-            for (address, node) in nodes {
+            for index in self.rotation.order() {
+                let (address, node) = &self.nodes()[index];
                 // Skip a server that is shutting down: it may close the connection while the
                 // request is on its way, which would leave the outcome unknown.
                 if self.rotation.is_stopping(address) {
@@ -208,7 +206,16 @@ impl Cluster {
                 }
 
                 let time_left = deadline.saturating_duration_since(Instant::now());
-                let response = match timeout(time_left, request(node)).await {
+                let response = timeout(time_left, request(node)).await;
+                // A server that hangs or is cut off must not get the next write too.
+                let has_failed = match &response {
+                    Ok(Ok(result)) => {
+                        matches!(result, Err(NodeError::NoLeader | NodeError::Unknown))
+                    }
+                    Ok(Err(_)) | Err(_) => true,
+                };
+                self.rotation.set_failed(index, has_failed);
+                let response = match response {
                     Ok(Ok(response)) => response,
                     // The request was never sent.
                     Ok(Err(RpcError::Send(_))) => continue,

@@ -35,16 +35,16 @@ const SHUTDOWN_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) struct Rotation {
     /// The address of each server, and its client.
     pub(crate) nodes: Vec<(String, NodeClient)>,
-    /// For each index of `nodes`, whether the server failed to respond last time.
-    unresponsive: Vec<Cell<bool>>,
+    /// For each index of `nodes`, when the server failed to respond, unless it has since.
+    failed_at: Vec<Cell<Option<Instant>>>,
     /// When each address last reported that it is shutting down.
     stopping: RefCell<BTreeMap<String, Instant>>,
 }
 
 impl Rotation {
     pub(crate) fn new(nodes: Vec<(String, NodeClient)>) -> Rotation {
-        let unresponsive = nodes.iter().map(|_| Cell::new(false)).collect();
-        Rotation { nodes, unresponsive, stopping: RefCell::default() }
+        let failed_at = nodes.iter().map(|_| Cell::new(None)).collect();
+        Rotation { nodes, failed_at, stopping: RefCell::default() }
     }
 
     pub(crate) fn mark_stopping(&self, address: &str) {
@@ -58,14 +58,26 @@ impl Rotation {
 
     /// Returns whether the server at this address failed to respond last time.
     pub(crate) fn is_unresponsive(&self, address: &str) -> bool {
-        self.indexes_of(address).any(|index| self.unresponsive[index].get())
+        self.indexes_of(address).any(|index| self.failed_at[index].get().is_some())
     }
 
     /// Tries the server at this address last, until it responds again.
     pub(crate) fn deprioritize(&self, address: &str) {
         for index in self.indexes_of(address) {
-            self.unresponsive[index].set(true);
+            self.set_failed(index, true);
         }
+    }
+
+    pub(crate) fn set_failed(&self, index: usize, has_failed: bool) {
+        self.failed_at[index].set(has_failed.then(Instant::now));
+    }
+
+    /// Returns the indexes of `nodes` in the order in which to try them. The latest failure comes
+    /// last, so that each server gets a turn even after all have failed.
+    pub(crate) fn order(&self) -> Vec<usize> {
+        let mut order: Vec<usize> = (0..self.nodes.len()).collect();
+        order.sort_by_key(|&index| self.failed_at[index].get());
+        order
     }
 
     /// Returns the indexes of the servers with this address, which the user may have repeated.
@@ -81,12 +93,9 @@ impl Rotation {
         &'a self,
         request: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
     ) -> impl StreamExt<Item = (&'a str, Result<T, RpcError>)> + Unpin {
-        let mut order: Vec<usize> = (0..self.nodes.len()).collect();
-        order.sort_by_key(|&index| self.unresponsive[index].get());
-
         let current = watch::Sender::new(0);
         let attempts = FuturesUnordered::new();
-        for (position, index) in order.into_iter().enumerate() {
+        for (position, index) in self.order().into_iter().enumerate() {
             let turn = Turn { position, current: current.clone() };
             attempts.push(self.ask_in_turn(index, turn, request));
         }
@@ -107,7 +116,7 @@ impl Rotation {
         // start, but keep waiting for this one's response.
         let probe = async {
             while is_worth_waiting_for(node).await {}
-            self.unresponsive[index].set(true);
+            self.set_failed(index, true);
             turn.pass_on();
             pending().await
         };
@@ -116,7 +125,7 @@ impl Rotation {
             answer = probe => answer,
         };
 
-        self.unresponsive[index].set(answer.is_err());
+        self.set_failed(index, answer.is_err());
         turn.pass_on();
         (address.as_str(), answer)
     }
