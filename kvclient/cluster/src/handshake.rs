@@ -8,7 +8,7 @@
 //! extension, which is ignored by versions that do not understand it.
 
 use crate::auth::Credentials;
-use crate::tls::{ANY_SERVER, PeerCertificate, Tls, explain_tls_error, server_name, warn_limited};
+use crate::tls::{ANY_SERVER, PeerCertificate, Tls, explain_tls_error, reject_tls, server_name};
 use labrpc::schema::Node;
 use labrpc::tcp::{Connector, Stream};
 use labrpc::{LocalBoxFuture, encode, system};
@@ -27,8 +27,6 @@ const MAX_HELLO_BYTES: u16 = 4096;
 /// Maximum length of a response, which contains at most an error message with two cluster names.
 /// The first two bytes of an HTTP response decode to a larger length.
 const MAX_REPLY_BYTES: u16 = 4 * MAX_HELLO_BYTES;
-/// The first bytes of a TLS client's hello.
-const TLS_HELLO_PREFIX: [u8; 2] = [0x16, 0x03];
 /// The first bytes of a TLS server's response to a plaintext client. Interpreted as a length, they
 /// are larger than any response with a realistic cluster name.
 const TLS_ALERT_PREFIX: [u8; 2] = [0x15, 0x03];
@@ -311,12 +309,7 @@ pub async fn read_extended_hello(
 ) -> io::Result<(Hello, Vec<u8>)> {
     let mut magic = [0; MAGIC.len()];
     stream.read_exact(&mut magic).await?;
-    if magic.starts_with(&TLS_HELLO_PREFIX) {
-        let reason = "rejected a TLS connection: no certificate is configured on this server. \
-                      Either all servers and clients must use TLS, or none";
-        warn_limited(reason);
-        return Err(invalid_data_error(reason));
-    }
+    reject_tls(&magic)?;
     if magic != MAGIC {
         return Err(invalid_data_error(
             "not a raftlab client: the connection does not start with a handshake",

@@ -9,6 +9,7 @@ use crate::answer::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::StatusCode;
 use hyper::body::{Frame, SizeHint};
+use kv_cluster::tls::reject_tls;
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -85,8 +86,12 @@ impl Connection {
     }
 
     /// Called when data has been received.
-    fn record_incoming_data(&self) {
+    fn record_incoming_data(&self, bytes: &[u8]) {
         let mut state = lock(&self.state);
+        if state.activity == Activity::Accepted {
+            // Only the log line is needed, because hyper responds to invalid HTTP.
+            let _ = reject_tls(bytes);
+        }
         state.activity = state.activity.max(Activity::Receiving);
         state.since = Instant::now();
     }
@@ -377,7 +382,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
         let filled = buffer.filled().len();
         let result = Pin::new(&mut self.stream).poll_read(context, buffer);
         if buffer.filled().len() > filled {
-            self.connection.record_incoming_data();
+            self.connection.record_incoming_data(&buffer.filled()[filled..]);
         }
         result
     }

@@ -316,7 +316,7 @@ async fn serve_until_evicted(
 
 /// Performs the TLS handshake, and serves the connection for as long as its CA is trusted.
 async fn serve_tls(stream: TcpStream, tls: &Tls, mut context: ConnectionContext, watcher: Watcher) {
-    let handshake = tls.accept_with(stream, context.accept_options());
+    let handshake = tls.accept_allowing_tls12(stream, context.accept_options());
     let (stream, certificate) = match tokio::time::timeout(context.header_timeout, handshake).await
     {
         Ok(Ok(accepted)) => accepted,

@@ -4,6 +4,7 @@
 //! verifies the server before it sends the token's secret.
 
 use crate::tls::ANY_SERVER;
+use crate::tls::endpoint::CLUSTER_VERSIONS;
 use crate::tls::verify::provider;
 use labrpc::tcp::Stream;
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor};
@@ -40,7 +41,7 @@ impl Anchor {
             name_constraints: None,
         };
         let config = ClientConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
+            .with_protocol_versions(CLUSTER_VERSIONS)
             .map_err(io::Error::other)?
             .with_root_certificates(RootCertStore { roots: vec![anchor] })
             .with_no_client_auth();

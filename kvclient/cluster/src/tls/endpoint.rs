@@ -14,7 +14,8 @@ use portable_tokio::time::Instant;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::{ClientConfig, ServerConfig};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -28,6 +29,11 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time after which new files are in use, and the connections of a CA that is no longer trusted
 /// have ended.
 pub const RELOAD_TIME: Duration = CHECK_INTERVAL.saturating_mul(2);
+
+/// The versions that servers and `kv` use with each other.
+pub(super) static CLUSTER_VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13];
+/// The versions for HTTP and etcd clients. Some, such as kube-apiserver 1.25, offer only TLS 1.2.
+static HTTP_VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
 /// The certificate files, all in PEM format.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,6 +73,8 @@ pub(super) struct Config {
     connector: TlsConnector,
     /// `None` for a client without a certificate.
     acceptors: Option<Acceptors>,
+    /// Like `acceptors`, with [`HTTP_VERSIONS`].
+    http_acceptors: Option<Acceptors>,
     chain: Vec<CertificateDer<'static>>,
     expiry: Expiry,
     pub(super) verifier: Verifier,
@@ -269,7 +277,7 @@ impl Tls {
         })
     }
 
-    /// Starts TLS as the server.
+    /// Starts TLS 1.3 as the server.
     ///
     /// # Errors
     /// Returns an error if the client does not use TLS or has no certificate from this CA.
@@ -311,16 +319,36 @@ impl Tls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let config = self.config();
-        let acceptors = config
-            .acceptors
-            .as_ref()
-            .ok_or_else(|| io::Error::other("a server needs a certificate"))?;
-        let stream = acceptors.get(options).accept(open(socket).await?).await?;
-        let (_, connection) = stream.get_ref();
-        let certificate = PeerCertificate::of(connection);
-        Ok((stream, certificate))
+        accept(self.config().acceptors.as_ref(), socket, options).await
     }
+
+    /// Like [`accept_with`](Tls::accept_with), but also allows TLS 1.2, as etcd does. It is meant
+    /// for the ports that serve HTTP and etcd clients.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`accept_with`](Tls::accept_with).
+    pub async fn accept_allowing_tls12<S>(
+        &self,
+        socket: S,
+        options: AcceptOptions,
+    ) -> io::Result<(server::TlsStream<Socket<S>>, Option<PeerCertificate>)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        accept(self.config().http_acceptors.as_ref(), socket, options).await
+    }
+}
+
+async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
+    acceptors: Option<&Acceptors>,
+    socket: S,
+    options: AcceptOptions,
+) -> io::Result<(server::TlsStream<Socket<S>>, Option<PeerCertificate>)> {
+    let acceptors = acceptors.ok_or_else(|| io::Error::other("a server needs a certificate"))?;
+    let stream = acceptors.get(options).accept(open(socket).await?).await?;
+    let (_, connection) = stream.get_ref();
+    let certificate = PeerCertificate::of(connection);
+    Ok((stream, certificate))
 }
 
 fn require_certificate<S>(
@@ -398,7 +426,7 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
     let verifier =
         Verifier::new(&authorities).map_err(|error| unusable_file(&files.authority, error))?;
     let client_builder = ClientConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
+        .with_protocol_versions(CLUSTER_VERSIONS)
         .map_err(|error| unusable_file(&files.authority, error))?
         .with_webpki_verifier(verifier.server_verifier.clone());
 
@@ -407,7 +435,14 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
         let expiry = expiry_times(&authorities, &authorities)
             .map_err(|error| unusable_file(&files.authority, error))?;
         let connector = Arc::new(client_builder.with_no_client_auth()).into();
-        return Ok(Config { connector, acceptors: None, chain: Vec::new(), expiry, verifier });
+        return Ok(Config {
+            connector,
+            acceptors: None,
+            http_acceptors: None,
+            chain: Vec::new(),
+            expiry,
+            verifier,
+        });
     }
 
     let chain = certificates(&files.certificate)?;
@@ -420,13 +455,19 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
     let client_config = client_builder
         .with_client_auth_cert(chain.clone(), key.clone_key())
         .map_err(|error| certificate_error(files, &error))?;
-    let required = server_config(&verifier.client_verifier, &chain, &key)
-        .map_err(|error| certificate_error(files, &error))?;
-    let optional = server_config(&verifier.optional_client_verifier, &chain, &key)
-        .map_err(|error| certificate_error(files, &error))?;
+    let acceptors = |versions| -> Result<Acceptors, TlsError> {
+        let config = |client_verifier| {
+            server_config(versions, client_verifier, &chain, &key)
+                .map_err(|error| certificate_error(files, &error))
+        };
+        let required = config(&verifier.client_verifier)?;
+        let optional = config(&verifier.optional_client_verifier)?;
+        Ok(Acceptors::new(required, optional))
+    };
     Ok(Config {
         connector: Arc::new(client_config).into(),
-        acceptors: Some(Acceptors::new(required, optional)),
+        acceptors: Some(acceptors(CLUSTER_VERSIONS)?),
+        http_acceptors: Some(acceptors(HTTP_VERSIONS)?),
         chain,
         expiry,
         verifier,
@@ -434,12 +475,13 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
 }
 
 fn server_config(
+    versions: &[&'static SupportedProtocolVersion],
     client_verifier: &Arc<dyn ClientCertVerifier>,
     chain: &[CertificateDer<'static>],
     key: &PrivateKeyDer<'static>,
 ) -> Result<ServerConfig, rustls::Error> {
     ServerConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()?
+        .with_protocol_versions(versions)?
         .with_client_cert_verifier(client_verifier.clone())
         .with_single_cert(chain.to_vec(), key.clone_key())
 }

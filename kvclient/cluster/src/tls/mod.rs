@@ -30,7 +30,7 @@ pub use anchor::Anchor;
 pub use authority::Authority;
 pub use endpoint::{AcceptOptions, Files, RELOAD_TIME, Tls, TlsError};
 pub use peer::{KeyId, PeerCertificate, Trust};
-pub use plaintext::{Socket, warn_limited};
+pub use plaintext::{Socket, reject_tls, warn_limited};
 pub use verify::{explain_tls_error, log_refused_certificate};
 pub use x509::Expiry;
 

@@ -1,5 +1,5 @@
 //! Detects clients that connect without TLS to a server that requires it, and responds with an
-//! explanation.
+//! explanation. Also detects the opposite mistake.
 
 use portable_tokio::time::Instant;
 use std::cell::RefCell;
@@ -17,6 +17,8 @@ pub type Socket<S> = Join<Chain<Cursor<Vec<u8>>, ReadHalf<S>>, WriteHalf<S>>;
 
 /// The first byte of every TLS connection.
 const TLS_HANDSHAKE_BYTE: u8 = 0x16;
+/// The first bytes of a TLS handshake: the type of its record, and the major version.
+const TLS_HELLO_PREFIX: [u8; 2] = [TLS_HANDSHAKE_BYTE, 0x03];
 /// How long to drain the rest of a rejected request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Minimum interval between identical log messages.
@@ -51,6 +53,20 @@ pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Soc
         );
     }
     Ok(join(Cursor::new(first_byte).chain(reader), writer))
+}
+
+/// Checks the first bytes of a connection to a port without TLS.
+///
+/// # Errors
+/// Logs and returns an error if they start a TLS handshake.
+pub fn reject_tls(first_bytes: &[u8]) -> io::Result<()> {
+    if first_bytes.starts_with(&TLS_HELLO_PREFIX) {
+        return Err(rejection_error(
+            "rejected a TLS connection: no certificate is configured for this port. Either all \
+             servers and clients must use TLS, or none",
+        ));
+    }
+    Ok(())
 }
 
 fn rejection_error(reason: &'static str) -> io::Error {

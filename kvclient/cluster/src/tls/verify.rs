@@ -12,7 +12,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{AlertDescription, CertificateError, Error, RootCertStore};
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, RootCertStore};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
@@ -146,8 +146,8 @@ pub fn explain_tls_error(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), message)
 }
 
-/// If a handshake failed because of a certificate, logs the reason. Each reason is logged at most
-/// once a minute.
+/// Logs why a TLS handshake was refused, for example because of a certificate or the TLS version.
+/// Each reason is logged at most once a minute. A client that merely disconnects is not logged.
 pub fn log_refused_certificate(client: Option<SocketAddr>, error: &io::Error) {
     if let Some(cause) = error.get_ref().and_then(|error| error.downcast_ref::<Error>())
         && let Some(reason) = refusal_reason(cause)
@@ -158,7 +158,7 @@ pub fn log_refused_certificate(client: Option<SocketAddr>, error: &io::Error) {
     }
 }
 
-/// Returns what is wrong with a client's certificate, or `None` if the error has another cause.
+/// Returns why a client's handshake has failed, or `None` if that has been logged already.
 fn refusal_reason(cause: &Error) -> Option<&'static str> {
     use CertificateError::{
         BadSignature, Expired, ExpiredContext, InvalidPurpose, InvalidPurposeContext, NotValidYet,
@@ -185,7 +185,18 @@ fn refusal_reason(cause: &Error) -> Option<&'static str> {
              `extendedKeyUsage=clientAuth`"
         }
         Error::NoCertificatesPresented => "it sent no certificate. Create one with `kv tls client`",
-        _ => return None,
+        Error::PeerIncompatible(_) => {
+            "it offers no supported TLS version or algorithm. The ports for HTTP and etcd clients \
+             require TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20; the port for servers \
+             and `kv` requires TLS 1.3"
+        }
+        Error::AlertReceived(_) => {
+            "it aborted the TLS handshake. Check that it trusts the cluster's CA, and that it uses \
+             a host name or address from this server's certificate"
+        }
+        // `plaintext` reports clients without TLS.
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => return None,
+        _ => "its TLS handshake failed. Check its TLS settings",
     };
     Some(reason)
 }

@@ -46,6 +46,7 @@ use crate::access::session::{MAX_RANGES, Session};
 use authority::{AuthorityRepair, PREFACE};
 use context::{ConnectionLimits, ServerContext, Shared};
 use futures::FutureExt;
+use kv_cluster::tls::reject_tls;
 use kv_http::metrics::Metrics;
 use raftlab_types::Server;
 use real_tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
@@ -114,6 +115,8 @@ impl EtcdServer {
                 return Ok(());
             }
         }
+
+        reject_tls(&prefix)?;
 
         let connection = Rc::new(ConnectionLimits {
             range_permits: Semaphore::new(MAX_RANGES),

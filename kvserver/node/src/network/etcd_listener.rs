@@ -63,7 +63,8 @@ async fn serve_connection(
     // updates it after every entry.
     let is_auth_enabled = metrics.auth_enabled.get() > 0;
     let options = AcceptOptions { http2: true, optional_certificate: is_auth_enabled };
-    let Ok(accepted) = timeout(HANDSHAKE_TIMEOUT, tls.accept_with(socket, options)).await else {
+    let handshake = tls.accept_allowing_tls12(socket, options);
+    let Ok(accepted) = timeout(HANDSHAKE_TIMEOUT, handshake).await else {
         return Err(io::Error::new(ErrorKind::TimedOut, "handshake timed out"));
     };
     let (stream, certificate) =
