@@ -7,6 +7,9 @@
 //!
 //! Each response exists as protobuf for gRPC, and as JSON for the gateway. The [`Pacer`] makes long
 //! work take turns with other tasks, and counts the memory of results that have not been sent.
+//!
+//! A watch's response in JSON is sent as exactly one chunk if the memory allows it, because clients
+//! such as etcd3gw parse each HTTP chunk as a document.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{self, EVENT_DELETE};
@@ -18,6 +21,7 @@ use crate::etcd::messages::{
 use crate::etcd::status::{Code, Status};
 use crate::replication::pacer::{LARGE_RESULT, Pacer};
 use bytes::Bytes;
+use kv_cluster::tls::warn_limited;
 use kv_store::{Answer, Done, Event, Pair, ReadResult};
 use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint, int64};
@@ -33,6 +37,13 @@ const CHUNK_BYTES: usize = 64 << 10;
 const SMALL_RESPONSE_BYTES: usize = 4 << 10;
 /// How long a caller may leave a chunk unread while other reads wait for memory.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// A watch's response in JSON up to this size needs no reserved memory. A single event can be as
+/// large.
+const UNRESERVED_LINE_BYTES: usize = 4 << 20;
+/// How long a larger one waits for memory before it is sent in several chunks.
+const RESERVATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The approximate size of the field names and numbers of an event in JSON.
+const JSON_EVENT_BYTES: usize = 256;
 
 // Protobuf's wire types. A field starts with `number << 3 | wire type`.
 const VARINT: u8 = 0;
@@ -318,6 +329,13 @@ impl AsRef<[u8]> for Chunk {
     }
 }
 
+fn attach_permit(bytes: Vec<u8>, permit: Option<OwnedSemaphorePermit>) -> Bytes {
+    match permit {
+        Some(_permit) => Bytes::from_owner(Chunk { bytes, _permit }),
+        None => bytes.into(),
+    }
+}
+
 /// Runs `waiting`, a future that depends on the caller reading its responses. Fails if it has taken
 /// [`STALL_TIMEOUT`] or longer while unsent results use up the memory that other reads need.
 async fn wait_for_caller<T>(pacer: &Pacer, waiting: impl Future<Output = T>) -> Result<T, Status> {
@@ -365,7 +383,15 @@ impl<'a, R: ResponseStream> Output<'a, R> {
 
     /// Sends what has been written.
     pub(crate) async fn flush(&mut self) -> Result<(), Status> {
-        let bytes = take(&mut self.buffer).into();
+        self.flush_with(None).await
+    }
+
+    /// Sends what has been written, and keeps the permit until it has left the server.
+    async fn flush_with(&mut self, permit: Option<OwnedSemaphorePermit>) -> Result<(), Status> {
+        if self.buffer.is_empty() {
+            return Ok(());
+        }
+        let bytes = attach_permit(take(&mut self.buffer), permit);
         wait_for_caller(&self.ctx.replica()?.pacer, self.responses.send_bytes(bytes)).await?
     }
 
@@ -436,11 +462,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
 
         // Send the last chunk, which releases the permit once it has left the server.
         self.buffer.extend(outline.tail);
-        let bytes = match (self.buffer, permit) {
-            (bytes, Some(_permit)) => Bytes::from_owner(Chunk { bytes, _permit }),
-            (bytes, None) => bytes.into(),
-        };
-        self.responses.send_bytes(bytes).await
+        self.responses.send_bytes(attach_permit(self.buffer, permit)).await
     }
 
     /// Sends a response that ends with a list.
@@ -503,27 +525,74 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         length: usize,
         with_previous: bool,
     ) -> Result<(), Status> {
+        if R::IS_JSON {
+            return self.send_json_events(head, events, length, with_previous).await;
+        }
+
         self.flush_if_full().await?;
         self.start_message(head.encoded_len() + length)?;
-        if R::IS_JSON {
-            self.buffer.extend_from_slice(br#"{"result":"#);
-        }
-        open_message(R::IS_JSON, head, &mut self.buffer);
-
-        for (index, event) in events.iter().enumerate() {
+        head.encode_raw(&mut self.buffer);
+        for event in events {
             self.flush_if_full().await?;
-            let buffer = &mut self.buffer;
-            if R::IS_JSON {
-                buffer.extend(if index == 0 { r#","events":["# } else { "," }.bytes());
-                write_json(&convert::event_message(event.clone(), with_previous), buffer);
-            } else {
-                encode_event(event, with_previous, buffer);
-            }
-        }
-        if R::IS_JSON {
-            self.buffer.extend(if events.is_empty() { "}}\n" } else { "]}}\n" }.bytes());
+            encode_event(event, with_previous, &mut self.buffer);
         }
         Ok(())
+    }
+
+    /// Sends a watch's response as a line of JSON.
+    async fn send_json_events(
+        &mut self,
+        head: &WatchResponse,
+        events: &[Event],
+        length: usize,
+        with_previous: bool,
+    ) -> Result<(), Status> {
+        // Reserve memory for a large line. Base64 adds a third.
+        let line_bytes = length / 3 * 4 + events.len() * JSON_EVENT_BYTES;
+        let is_large = line_bytes > UNRESERVED_LINE_BYTES;
+        let permit = if is_large { self.reserve_line(line_bytes).await } else { None };
+        let must_split = is_large && permit.is_none();
+        if must_split {
+            warn_limited(
+                "sent a large watch response in several HTTP chunks for lack of memory, which some \
+                 JSON clients cannot parse. Change fewer keys per request, or watch with `fragment`",
+            );
+        } else {
+            self.buffer.reserve(line_bytes);
+        }
+
+        // Encode the events, and let other tasks run in between.
+        self.buffer.extend_from_slice(br#"{"result":"#);
+        open_message(R::IS_JSON, head, &mut self.buffer);
+        let mut turn_end = CHUNK_BYTES;
+        for (index, event) in events.iter().enumerate() {
+            if must_split {
+                self.flush_if_full().await?;
+            } else if self.buffer.len() >= turn_end {
+                self.ctx.replica()?.pacer.next_turn().await;
+                turn_end = self.buffer.len() + CHUNK_BYTES;
+            }
+            self.buffer.extend(if index == 0 { r#","events":["# } else { "," }.bytes());
+            write_json(&convert::event_message(event.clone(), with_previous), &mut self.buffer);
+        }
+        self.buffer.extend(if events.is_empty() { "}}\n" } else { "]}}\n" }.bytes());
+
+        let is_turn_over = self.buffer.len() >= turn_end;
+        self.flush_with(permit).await?;
+        if is_turn_over {
+            self.ctx.replica()?.pacer.next_turn().await;
+        }
+        Ok(())
+    }
+
+    /// Waits for the memory to hold a line of this size. Returns `None` if it is not available.
+    async fn reserve_line(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let capacity = &self.ctx.session.node.router.engine.capacity;
+        if bytes > capacity.max_result_bytes {
+            return None;
+        }
+        let reservation = capacity.watch_lines.clone().acquire_many_owned(bytes.try_into().ok()?);
+        tokio::time::timeout(RESERVATION_TIMEOUT, reservation).await.ok()?.ok()
     }
 }
 

@@ -18,7 +18,7 @@ use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full, Limited, StreamBody};
 use hyper::body::Frame;
 use hyper::server::conn::http1;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use kv_cluster::json::check_size;
 use kv_cluster::protocol::NodeError;
 use kv_http::metrics::Format;
@@ -40,8 +40,6 @@ const MAX_BODY_BYTES: usize = 3 << 20;
 const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-/// The timeout for reading request headers.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) type Body = BoxBody<Bytes, Infallible>;
 
@@ -56,7 +54,9 @@ pub(crate) async fn serve(
     });
 
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    // This timeout would also close idle connections. etcd keeps them, and clients do not repeat a
+    // POST that meets a closing connection.
+    builder.header_read_timeout(None);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     tokio::select! {
         // hyper closes a connection at once if it has not read from it yet.

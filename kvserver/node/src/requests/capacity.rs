@@ -20,6 +20,7 @@ use raft::storage::Store;
 use raft_wal::Wal;
 use std::cell::Cell;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 /// Another member's memory quota.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +41,8 @@ pub(crate) struct Capacity {
     pub(crate) queue_bytes: u64,
     /// The limit for the pairs or events in one response, without their keys and values.
     pub(crate) max_result_bytes: usize,
+    /// One permit per byte of the large watch responses that are held as JSON.
+    pub(crate) watch_lines: Arc<Semaphore>,
     /// The lowest quota of the other members.
     pub(crate) member_quota: Cell<Option<MemberQuota>>,
     /// The size of the data when another server reported that it had reached its quota.
@@ -56,6 +59,8 @@ impl Capacity {
     pub(crate) fn new(settings: &Settings, wal: Wal, metrics: Arc<Metrics>) -> Capacity {
         metrics.memory_quota.set(to_gauge(settings.memory_quota.unwrap_or(0)));
         let quota = settings.memory_quota.unwrap_or(u64::MAX);
+        // A few results exist at a time, and their vectors have spare capacity.
+        let max_result_bytes = (quota / 8).clamp(4 << 20, 1 << 30) as usize;
         Capacity {
             me: settings.me,
             wal,
@@ -63,8 +68,8 @@ impl Capacity {
             quota,
             // A waiting write exists in several copies.
             queue_bytes: (quota / 8).clamp(4 << 20, 128 << 20),
-            // A few results exist at a time, and their vectors have spare capacity.
-            max_result_bytes: (quota / 8).clamp(4 << 20, 1 << 30) as usize,
+            max_result_bytes,
+            watch_lines: Semaphore::new(max_result_bytes.min(Semaphore::MAX_PERMITS)).into(),
             member_quota: Cell::default(),
             alarm_bytes: Cell::default(),
             max_log_bytes: Cell::default(),

@@ -153,7 +153,7 @@ impl Servers {
         Client::connect(self.settings(server).etcd.expect("every server has one")).await
     }
 
-    /// Makes an etcd call as JSON. It uses HTTP/2, because the timer of the HTTP/1 server is real.
+    /// Makes an etcd call as JSON, over HTTP/2.
     pub(crate) async fn json(
         &self,
         server: u8,
