@@ -20,8 +20,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// Extra connections allowed beyond the limit, for health checks and queued requests.
-const RESERVED_CONNECTIONS: usize = 64;
 /// How long a new connection may stay silent before it can be closed.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection with no traffic for this long is considered dead. Every response takes less than
@@ -113,6 +111,8 @@ impl Connection {
 /// All connections accepted on one socket.
 pub(crate) struct Connections {
     limit: usize,
+    /// The number of connections allowed beyond the limit.
+    reserve: usize,
     /// One permit per concurrent request.
     permits: Arc<Semaphore>,
     table: Mutex<ConnectionTable>,
@@ -139,13 +139,26 @@ struct ConnectionTable {
 }
 
 impl Connections {
-    pub(crate) fn new(limit: usize) -> Arc<Connections> {
+    pub(crate) fn new(limit: usize, reserve: usize) -> Arc<Connections> {
         let permits = Arc::new(Semaphore::new(limit));
-        Arc::new(Connections { limit, permits, table: Mutex::default(), closed: Notify::new() })
+        Arc::new(Connections {
+            limit,
+            reserve,
+            permits,
+            table: Mutex::default(),
+            closed: Notify::new(),
+        })
     }
 
     /// Returns a slot for a new connection, closing another one if necessary.
     pub(crate) async fn admit(self: &Arc<Self>) -> Slot {
+        // Let evicted connections close their sockets. Otherwise a burst of new ones would take
+        // more file descriptors than the limit allows.
+        let is_full = lock(&self.table).open.len() >= self.limit;
+        if is_full {
+            tokio::task::yield_now().await;
+        }
+
         loop {
             // Register for notifications first, so that a connection that closes in the meantime is
             // not missed.
@@ -194,7 +207,7 @@ impl Connections {
         // Close an idle connection, or else use the reserve. Only once that is used up, close one
         // whose request has not started to execute.
         let closed_one = table.close_least_active(is_idle);
-        if closed_one || count < self.limit + RESERVED_CONNECTIONS {
+        if closed_one || count < self.limit + self.reserve {
             return true;
         }
         table.close_least_active(|usage| usage.activity <= Activity::Queued)

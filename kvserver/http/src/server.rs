@@ -72,6 +72,8 @@ impl From<Node> for Backend {
 pub struct Limits {
     /// Maximum number of connections.
     pub connections: usize,
+    /// Extra connections allowed beyond the limit, for health checks and queued requests.
+    pub reserved_connections: usize,
     /// Timeout for a request header, and for an idle connection.
     pub header: Duration,
     /// Timeout for a request body. For an import, it applies to each chunk.
@@ -84,10 +86,17 @@ pub struct Limits {
 }
 
 impl Default for Limits {
-    /// 1,000 connections, 30 s for each timeout, and 4 imports.
+    /// 1,000 connections and 64 in reserve, 30 s for each timeout, and 4 imports.
     fn default() -> Self {
         let timeout = Duration::from_secs(30);
-        Limits { connections: 1_000, header: timeout, body: timeout, answer: timeout, imports: 4 }
+        Limits {
+            connections: 1_000,
+            reserved_connections: 64,
+            header: timeout,
+            body: timeout,
+            answer: timeout,
+            imports: 4,
+        }
     }
 }
 
@@ -237,7 +246,7 @@ async fn serve(
     mut stopped: oneshot::Receiver<()>,
 ) {
     let ServerOptions { tls, limits, hosts, only_health, .. } = options;
-    let connections = Connections::new(limits.connections);
+    let connections = Connections::new(limits.connections, limits.reserved_connections);
     let graceful = GracefulShutdown::new();
     batching::start();
     let hosts = Arc::new(Hosts::new(&hosts));

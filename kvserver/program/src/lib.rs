@@ -12,6 +12,7 @@ mod identity;
 mod log;
 mod memory;
 mod open;
+mod open_files;
 mod recover;
 mod restore;
 mod run;

@@ -2,6 +2,7 @@
 //! is waiting.
 
 use crate::Failure;
+use crate::open_files::health_limits;
 use crate::settings::Plan;
 use crate::sockets::Socket;
 use kv_http::{HttpServer, ListenAddress, ServerOptions};
@@ -92,6 +93,7 @@ pub(crate) fn open(
             let options = ServerOptions {
                 tls: None,
                 only_health: true,
+                limits: health_limits(&plan.limits),
                 ..http_options(plan, listen_address)
             };
             health = Some(start_http(socket, options)?);

@@ -4,6 +4,7 @@
 //! limited time.
 
 use crate::open::{Event, open};
+use crate::open_files::limit_connections;
 use crate::settings::{Plan, Settings};
 use crate::sockets::Socket;
 use crate::{Failure, identity, log, stop, system};
@@ -59,8 +60,7 @@ pub(crate) fn main(
 
 /// Starts the server, waits for a reason to stop, and shuts the server down.
 fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
-    let (connections, file_limit_warning) = system::reserve_connections(plan.limits.connections);
-    plan.limits.connections = connections;
+    let file_limit_warning = limit_connections(&mut plan);
     log_plan(&plan, file_limit_warning);
 
     let (sender, events) = mpsc::channel();

@@ -99,6 +99,7 @@ impl EtcdServer {
         self,
         session: Session,
         mut stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
+        on_request: impl Fn(),
     ) -> io::Result<()> {
         // Read until the bytes either are HTTP/2's preface, or differ from it.
         let mut prefix = Vec::with_capacity(PREFACE.len());
@@ -125,9 +126,9 @@ impl EtcdServer {
         let ctx = ServerContext { session, shared: self.0, connection };
         let stream = PrefixedStream::new(prefix, stream);
         if stream.prefix == PREFACE {
-            grpc::serve(stream, ctx).await
+            grpc::serve(stream, ctx, on_request).await
         } else {
-            gateway::serve(stream, ctx).await
+            gateway::serve(stream, ctx, on_request).await
         }
     }
 }

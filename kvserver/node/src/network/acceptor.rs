@@ -14,6 +14,7 @@
 
 use crate::access::session::ClientVersion;
 use crate::network::clients::{Clients, ConnectionHandler};
+use crate::network::connection_limit::Slot;
 use crate::peers::address_book::Stage;
 use crate::peers::admission::Admission;
 use crate::peers::counted::CountingStream;
@@ -236,6 +237,7 @@ impl Acceptor {
         &self,
         socket: Box<dyn Stream>,
         address: SocketAddr,
+        slot: Slot,
     ) -> io::Result<()> {
         let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket, address)).await;
         let admitted =
@@ -250,6 +252,12 @@ impl Acceptor {
         else {
             return Ok(());
         };
+
+        // The cluster's servers have reserved file descriptors, so the limit does not apply to them.
+        match hello.from {
+            Node::Server(server) if self.admission.address_book.is_known(server) => drop(slot),
+            _ => slot.mark_used(),
+        }
 
         if peer_status == PeerStatus::Applicant {
             // An applicant is a server that has not been added yet. It gets a restricted service

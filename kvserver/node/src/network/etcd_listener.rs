@@ -2,6 +2,7 @@
 
 use crate::access::session::Sessions;
 use crate::etcd::EtcdServer;
+use crate::network::connection_limit::{ConnectionLimit, Slot};
 use crate::peers::counted::CountingStream;
 use crate::requests::engine::Backend;
 use kv_cluster::auth::{Channel, Client};
@@ -9,6 +10,7 @@ use kv_cluster::tls::{AcceptOptions, PeerCertificate, Trust, log_refused_certifi
 use labrpc::tcp::{Listener, Server as Sockets, Stream, serve_streams};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -23,7 +25,11 @@ pub(crate) struct EtcdListener {
 
 impl EtcdListener {
     /// Starts accepting connections.
-    pub(crate) fn start(listener: Listener, sessions: Sessions) -> EtcdListener {
+    pub(crate) fn start(
+        listener: Listener,
+        sessions: Sessions,
+        limit: Rc<ConnectionLimit>,
+    ) -> EtcdListener {
         let node = &sessions.node;
         let engine = &node.router.engine;
         let cluster = &node.admission.address_book.cluster;
@@ -34,7 +40,9 @@ impl EtcdListener {
 
         let server = service.clone();
         let sockets = serve_streams(listener, move |socket, address| {
-            Box::pin(serve_connection(server.clone(), sessions.clone(), socket, address))
+            limit.admit(|slot| {
+                Box::pin(serve_connection(server.clone(), sessions.clone(), socket, address, slot))
+            })
         });
         EtcdListener { service, sockets }
     }
@@ -46,16 +54,18 @@ async fn serve_connection(
     sessions: Sessions,
     socket: Box<dyn Stream>,
     address: SocketAddr,
+    slot: Slot,
 ) -> io::Result<()> {
     let address = Some(address);
     let engine = &sessions.node.router.engine;
     let metrics = &engine.meter.metrics;
     let traffic = metrics.etcd.clients.clone();
+    let on_request = || slot.mark_used();
 
     // Without TLS, there is no handshake.
     let Some(tls) = &sessions.node.admission.tls else {
         let session = sessions.open(Client { address, channel: Channel::Plain, credentials: None });
-        return server.serve(session, CountingStream { stream: socket, traffic }).await;
+        return server.serve(session, CountingStream { stream: socket, traffic }, on_request).await;
     };
 
     // Perform the TLS handshake. While authentication is enabled, a client may log in instead of
@@ -74,7 +84,7 @@ async fn serve_connection(
     let channel = PeerCertificate::channel(certificate.as_ref());
     let session = sessions.open(Client { address, channel, credentials: None });
     tokio::select! {
-        ended = server.serve(session, CountingStream { stream, traffic }) => ended,
+        ended = server.serve(session, CountingStream { stream, traffic }, on_request) => ended,
         () = Trust::new(tls, certificate).ended_with(tokio::time::sleep) => Ok(()),
     }
 }

@@ -2,33 +2,51 @@
 //! name may later resolve to a different address.
 
 use crate::network::acceptor::Acceptor;
+use crate::network::connection_limit::ConnectionLimit;
 use crate::network::etcd_listener::EtcdListener;
 use futures::future::join_all;
 use labrpc::tcp::{Listener, Server, serve_streams};
 use std::rc::Rc;
 
+const CLUSTER_WARNING: &str = "too many connections to the port for servers and `kv`, so each new \
+    one replaces an unused or recent one. Check whether a client leaks connections, or raise the \
+    open file limit with `ulimit -n` or LimitNOFILE in systemd";
+const ETCD_WARNING: &str = "too many connections to the etcd port, so each new one replaces an \
+    unused or recent one. Check whether a client leaks connections, or raise the open file limit \
+    with `ulimit -n` or LimitNOFILE in systemd";
+
 pub(crate) struct Listeners {
     acceptor: Rc<Acceptor>,
     servers: Vec<Server>,
     etcd: Vec<EtcdListener>,
+    cluster_limit: Rc<ConnectionLimit>,
+    etcd_limit: Rc<ConnectionLimit>,
 }
 
 impl Listeners {
     pub(crate) fn new(acceptor: Acceptor) -> Listeners {
-        Listeners { acceptor: Rc::new(acceptor), servers: Vec::new(), etcd: Vec::new() }
+        let limit = acceptor.services.clients.sessions.node.settings.max_connections;
+        Listeners {
+            acceptor: Rc::new(acceptor),
+            servers: Vec::new(),
+            etcd: Vec::new(),
+            cluster_limit: ConnectionLimit::new(limit, CLUSTER_WARNING),
+            etcd_limit: ConnectionLimit::new(limit, ETCD_WARNING),
+        }
     }
 
     pub(crate) fn serve(&mut self, listener: Listener) {
         let acceptor = self.acceptor.clone();
+        let limit = self.cluster_limit.clone();
         self.servers.push(serve_streams(listener, move |socket, address| {
             let acceptor = acceptor.clone();
-            Box::pin(async move { acceptor.serve(socket, address).await })
+            limit.admit(|slot| Box::pin(async move { acceptor.serve(socket, address, slot).await }))
         }));
     }
 
     pub(crate) fn serve_etcd(&mut self, listener: Listener) {
         let sessions = self.acceptor.services.clients.sessions.clone();
-        self.etcd.push(EtcdListener::start(listener, sessions));
+        self.etcd.push(EtcdListener::start(listener, sessions, self.etcd_limit.clone()));
     }
 
     /// Turns new clients away, and asks etcd clients to leave. Completes when their calls have been

@@ -2,5 +2,6 @@
 
 pub(crate) mod acceptor;
 pub(crate) mod clients;
+mod connection_limit;
 pub(crate) mod etcd_listener;
 pub(crate) mod listeners;

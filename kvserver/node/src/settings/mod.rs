@@ -41,6 +41,9 @@ pub struct Settings {
     pub http: Option<String>,
     /// The etcd client address announced to other servers; `None` if there is no etcd listener.
     pub etcd: Option<String>,
+    /// The maximum number of connections to `listen`, not counting those of other servers. The same
+    /// number applies to etcd clients.
+    pub max_connections: usize,
     /// The service for a new cluster; `None` selects the store. An existing cluster keeps its
     /// service.
     pub service: Option<Service>,
@@ -101,6 +104,7 @@ impl Settings {
             size: None,
             http: None,
             etcd: None,
+            max_connections: usize::MAX,
             service: None,
             data,
             heartbeat: Duration::from_millis(50),
