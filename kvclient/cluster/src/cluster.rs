@@ -5,7 +5,7 @@
 
 use crate::auth::Credentials;
 use crate::handshake::{ANONYMOUS_CLIENT, Handshake, Hello, Purpose};
-use crate::protocol::{Check, ClientIdLease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
+use crate::protocol::{ClientIdLease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
 use crate::rotation::{Rotation, STATUS_TIMEOUT};
 use crate::tls::Tls;
 use futures::future::join_all;
@@ -295,7 +295,7 @@ impl Cluster {
         let responses = self.broadcast(&members, async |node| node.checks(context()).await).await;
         for (server, checks) in responses {
             for check in checks.unwrap_or_default() {
-                if check.fails(Check::MEMORY) || (server == leader && check.fails("disk")) {
+                if check.is_quota_reached() || (server == leader && check.fails("disk")) {
                     return true;
                 }
             }

@@ -326,6 +326,14 @@ pub struct Check {
 impl Check {
     /// The name of the check that fails while the data has reached the server's memory quota.
     pub const MEMORY: &str = "memory";
+    /// The name of the check that fails while the data has reached another voter's memory quota,
+    /// even if that voter is down.
+    pub const QUOTA: &str = "quota";
+
+    /// Whether this check reports that writes are rejected because of any server's memory quota.
+    pub fn is_quota_reached(&self) -> bool {
+        self.fails(Check::MEMORY) || self.fails(Check::QUOTA)
+    }
 
     /// Whether this check has the given name and reports a problem.
     pub fn fails(&self, name: &str) -> bool {

@@ -119,7 +119,7 @@ impl Cluster {
         // A full store refuses writes as busy. Retrying would not help.
         if let Ok(Response::Refused { why: Refusal::Busy, taken: false }) = response
             && let Ok(checks) = node.checks(context()).await
-            && checks.iter().any(|check| check.fails(Check::MEMORY))
+            && checks.iter().any(Check::is_quota_reached)
         {
             return Err(ClusterError::store_full(address));
         }

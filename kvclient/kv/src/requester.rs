@@ -91,7 +91,7 @@ impl Requester {
             Some(folder) => {
                 Ok(self.cluster.operate_traced(call.clone(), self.timeouts(), folder).await?)
             }
-            None => self.cluster.write_once(&call, self.timeouts()).await,
+            None => self.write_once(&call).await,
         };
 
         let outcome = match result {
@@ -117,6 +117,24 @@ impl Requester {
                 Err(KvError::Nonsense { call: call.to_string(), got: actual.to_string() }.into())
             }
         }
+    }
+
+    /// Sends a write to the first server that accepts a connection. Unlike an ordinary client,
+    /// this learns at once if the store is full. It leaves most of the timeout for such a client.
+    async fn write_once(
+        &self,
+        call: &KvCall,
+    ) -> Result<Result<KvOutcome, KvError>, kv_cluster::ClusterError> {
+        let deadline = Instant::now() + self.timeout / 4;
+        let mut result = self.cluster.write_once(call, self.timeouts()).await;
+        for _ in 1..self.cluster.nodes().len() {
+            let was_not_sent = result.as_ref().is_err_and(|error| !error.is_store_full());
+            if !was_not_sent || Instant::now() >= deadline {
+                break;
+            }
+            result = self.cluster.write_once(call, self.timeouts()).await;
+        }
+        result
     }
 
     /// Reads a key as a traced client, if a trace is written. Returns the value if the response is

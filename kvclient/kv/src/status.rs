@@ -97,7 +97,7 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
     }
 
     let voters: Vec<&ServerReport> = reports.iter().filter(|report| report.votes).collect();
-    let leader = check_accepts_writes(&reports, &voters, leader)?;
+    let leader = check_accepts_writes(&voters, leader)?;
     if !as_json {
         print_tolerance(&voters, leader)?;
     }
@@ -106,7 +106,6 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
 
 /// Returns the leader if the cluster accepts writes, and otherwise the reason why it does not.
 fn check_accepts_writes(
-    reports: &[ServerReport],
     voters: &[&ServerReport],
     leader: Option<Server>,
 ) -> Result<Server, Failure> {
@@ -126,7 +125,7 @@ fn check_accepts_writes(
              space, and no other server has more"
         )));
     }
-    if reports.iter().flat_map(|report| &report.checks).any(|check| check.fails(Check::MEMORY)) {
+    if voters.iter().flat_map(|report| &report.checks).any(Check::is_quota_reached) {
         return Err(Failure::Cluster(
             "the cluster is not accepting writes: its data has reached the memory quota".to_owned(),
         ));
@@ -226,7 +225,7 @@ pub(crate) async fn explain(requester: &Requester, reason: String) -> String {
         let Ok(Ok(checks)) = response else { continue };
         for check in checks {
             // Reaching the memory quota does not make a server unready, but it does fail writes.
-            let can_fail_requests = !check.harmless || check.fails(Check::MEMORY);
+            let can_fail_requests = !check.harmless || check.is_quota_reached();
             if can_fail_requests && let Some(problem) = check.problem {
                 problems.insert(problem);
             }

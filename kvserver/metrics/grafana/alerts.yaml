@@ -68,7 +68,7 @@ groups:
           summary: "{{ $labels.instance }} is rejecting writes because its disk is nearly full"
           description: Free up disk space. The server will then resume accepting writes automatically.
       - alert: MemoryQuotaNearlyReached
-        expr: kv_data_bytes > 0.9 * (kv_memory_quota_bytes > 0)
+        expr: kv_data_bytes > 0.9 * (kv_memory_quota_bytes > 0) or kv_memory_quota_reached == 1
         for: 1m
         labels: { severity: critical }
         annotations:

@@ -121,7 +121,10 @@ impl Health {
         ];
 
         if let Some(problem) = engine.capacity.member_problem(engine.data_bytes()) {
-            checks.push(warning("quota", Some(problem)));
+            checks.push(warning(Check::QUOTA, Some(problem)));
+        }
+        if let Some(problem) = engine.capacity.learner_problem(engine.data_bytes()) {
+            checks.push(warning("learner", Some(problem)));
         }
         if let Some(certificate_check) = self.check_certificate() {
             checks.push(certificate_check);

@@ -13,6 +13,7 @@
 //! - A change starts only if the healthy, reachable servers form a majority both before and after
 //!   it.
 //! - A server is not added at the address of a member, unless it replaces that member.
+//! - A server is not added or promoted if its memory quota would stop the cluster's writes.
 //! - The other servers know a new server's address before it becomes a member.
 
 use crate::membership::announcements::Announcements;
@@ -181,6 +182,8 @@ impl Members {
                 )));
             }
             self.introduce_new_server(server, address).await?;
+        } else if !members.is_voter(server) && !self.has_change_in_progress() {
+            self.router.check_new_quota(server)?;
         }
 
         // Add the server as a learner if it was announced as one, and otherwise as a voter.
@@ -242,6 +245,11 @@ impl Members {
             || members.learners().iter().any(|learner| !self.announcements().is_learner(*learner))
     }
 
+    /// Whether this leader has started a change that has no outcome yet.
+    fn has_change_in_progress(&self) -> bool {
+        self.last_change.borrow().as_ref().is_some_and(Change::is_in_progress)
+    }
+
     pub(crate) fn announcements(&self) -> Announcements {
         self.router.metadata()
     }
@@ -260,7 +268,7 @@ impl Members {
         self.router.update_metadata(remove_announcements).await
     }
 
-    /// Checks that a new server is reachable, and sends its address to all the others.
+    /// Checks that a new server is reachable and suitable, and sends its address to all the others.
     async fn introduce_new_server(
         &self,
         server: Server,
@@ -290,6 +298,7 @@ impl Members {
                  {DIFFERENT_SERVICE_HINT}"
             )));
         }
+        self.router.check_new_quota(server)?;
 
         address_book.adopt_address(server, new_address);
         merge_gossip(&self.peers.admission, peer_gossip);

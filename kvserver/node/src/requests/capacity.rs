@@ -1,8 +1,8 @@
 //! Whether the disk and the memory have space for more writes.
 //!
 //! Each server may have a *memory quota*: the maximum size of the store's data, including its
-//! history. Every server stores all the data, so the lowest quota of any member limits the whole
-//! cluster.
+//! history. Every server stores all the data, so the lowest quota of any voter limits the whole
+//! cluster. A learner's does not, so that a new server cannot stop the cluster's writes.
 //!
 //! Invariant: the leader refuses a write before it appends it. An entry in the log is always
 //! applied, so servers with different quotas still have the same state.
@@ -43,10 +43,12 @@ pub(crate) struct Capacity {
     pub(crate) max_result_bytes: usize,
     /// One permit per byte of the large watch responses that are held as JSON.
     pub(crate) watch_lines: Arc<Semaphore>,
-    /// The lowest quota of the other members.
+    /// The lowest quota of the other voters.
     pub(crate) member_quota: Cell<Option<MemberQuota>>,
-    /// The size of the data when another server reported that it had reached its quota.
-    pub(crate) alarm_bytes: Cell<Option<u64>>,
+    /// A voter that reports that it is full, with the size of the data when it began to.
+    pub(crate) alarm: Cell<Option<MemberQuota>>,
+    /// Whether this server is a voter, so that its quota limits the cluster.
+    pub(crate) is_voter: Cell<bool>,
     /// The size of the log at which writes wait for the snapshot in progress.
     pub(crate) max_log_bytes: Cell<Option<u64>>,
     /// Whether the last log line about the disk reported it as full.
@@ -71,7 +73,8 @@ impl Capacity {
             max_result_bytes,
             watch_lines: Semaphore::new(max_result_bytes.min(Semaphore::MAX_PERMITS)).into(),
             member_quota: Cell::default(),
-            alarm_bytes: Cell::default(),
+            alarm: Cell::default(),
+            is_voter: Cell::new(true),
             max_log_bytes: Cell::default(),
             is_disk_reported: Cell::new(false),
             is_memory_reported: Cell::new(false),
@@ -80,15 +83,21 @@ impl Capacity {
 
     /// Whether the data has reached a quota that this server knows of.
     pub(crate) fn is_reached(&self, bytes: u64) -> bool {
-        bytes >= self.quota
-            || self.member_quota.get().is_some_and(|quota| bytes >= quota.bytes)
-            || self.alarm_bytes.get().is_some_and(|alarm_bytes| bytes >= alarm_bytes)
+        bytes >= self.quota || self.full_member(bytes).is_some()
     }
 
-    /// Returns the other member whose quota the data has reached, unless it has reached this
-    /// server's too.
+    /// Whether this server's quota makes the cluster reject writes.
+    fn is_own_quota_binding(&self, bytes: u64) -> bool {
+        bytes >= self.quota && self.is_voter.get()
+    }
+
+    /// Returns the other voter that is full, unless this server's quota stops writes too.
     pub(crate) fn full_member(&self, bytes: u64) -> Option<MemberQuota> {
-        self.member_quota.get().filter(|quota| (quota.bytes..self.quota).contains(&bytes))
+        if self.is_own_quota_binding(bytes) {
+            return None;
+        }
+        let is_reached = |quota: &MemberQuota| bytes >= quota.bytes;
+        self.member_quota.get().filter(is_reached).or(self.alarm.get().filter(is_reached))
     }
 
     /// Whether the leader has space for a command.
@@ -128,7 +137,7 @@ impl Capacity {
 
     /// Updates the metrics, and logs when the disk or the memory has become full or is no longer.
     pub(crate) fn report(&self, bytes: u64) {
-        let is_full = bytes >= self.quota || self.full_member(bytes).is_some();
+        let is_full = self.is_own_quota_binding(bytes) || self.full_member(bytes).is_some();
         self.metrics.data_bytes.set(to_gauge(bytes));
         self.metrics.memory_quota_reached.set(is_full.into());
 
@@ -154,7 +163,7 @@ impl Capacity {
     }
 
     pub(crate) fn memory_problem(&self, bytes: u64) -> Option<String> {
-        if bytes < self.quota {
+        if !self.is_own_quota_binding(bytes) {
             return None;
         }
         Some(format!(
@@ -166,8 +175,29 @@ impl Capacity {
         ))
     }
 
+    pub(crate) fn learner_problem(&self, bytes: u64) -> Option<String> {
+        if self.is_voter.get() || bytes < self.quota {
+            return None;
+        }
+        Some(format!(
+            "{} may run out of memory: the data and its history take {}, and its memory quota of \
+             {} does not limit writes while it is not a voter. Give it more memory, or raise \
+             storage.memory-quota",
+            self.me,
+            ByteSize(bytes).display().iec(),
+            ByteSize(self.quota).display().iec()
+        ))
+    }
+
     pub(crate) fn member_problem(&self, bytes: u64) -> Option<String> {
-        let MemberQuota { bytes: quota, server } = self.full_member(bytes)?;
+        let member = self.full_member(bytes)?;
+        let MemberQuota { bytes: quota, server } = member;
+        if self.member_quota.get() != Some(member) {
+            return Some(format!(
+                "writes are rejected: {server} reports that it has reached its memory quota. \
+                 Delete keys and then run `kv compact`, or raise its storage.memory-quota"
+            ));
+        }
         Some(format!(
             "writes are rejected: the data and its history take {}, and the memory quota of \
              {server} is {}. Delete keys and then run `kv compact`, start {server} with a higher \

@@ -1,4 +1,4 @@
-//! Keeps the data within the quotas of the other members, which must store it too.
+//! Keeps the data within the quotas of the other voters, which must store it too.
 //!
 //! A quota is the maximum size of the data in a server's memory. The leader learns the others'
 //! quotas from their handshakes. A follower that is full also raises an *alarm*: its health check
@@ -6,28 +6,56 @@
 
 use crate::requests::capacity::MemberQuota;
 use crate::requests::router::Router;
-use kv_cluster::protocol::Check;
+use bytesize::ByteSize;
+use kv_cluster::protocol::{Check, NodeError};
+use raft::core::Server;
 use std::rc::Rc;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// How much of a new server's quota the data may take. It keeps growing while the server catches up.
+const MAX_PERCENT_AT_JOIN: u64 = 90;
 
 impl Router {
-    /// Updates the other members' lowest quota and their alarms, once per interval. Never returns.
+    /// Updates the other voters' lowest quota and their alarms, once per interval. Never returns.
     pub(crate) async fn watch_quotas(self: Rc<Self>) {
         loop {
-            self.engine.capacity.member_quota.set(self.lowest_member_quota());
+            let me = self.peers.me;
+            let capacity = &self.engine.capacity;
+            capacity.is_voter.set(self.engine.raft().members().is_voter(me));
+            capacity.member_quota.set(self.voter_quotas().filter(|quota| quota.server != me).min());
             self.follow_alarms().await;
         }
     }
 
-    /// Returns the lowest quota that another member has reported, even one that is down.
-    fn lowest_member_quota(&self) -> Option<MemberQuota> {
-        let profiles = &self.peers.admission.profiles;
-        let quotas = self.peers.members().filter_map(|(server, _)| {
-            Some(MemberQuota { bytes: profiles.get(server)?.memory_quota?, server })
-        });
-        quotas.min()
+    /// Returns the quota that a server has reported, even if it is down.
+    fn quota_of(&self, server: Server) -> Option<MemberQuota> {
+        let bytes = self.peers.admission.profiles.get(server)?.memory_quota?;
+        Some(MemberQuota { bytes, server })
+    }
+
+    fn voter_quotas(&self) -> impl Iterator<Item = MemberQuota> {
+        let members = self.engine.raft().members();
+        let voters = members.all().into_iter().filter(move |server| members.is_voter(*server));
+        voters.filter_map(|server| self.quota_of(server))
+    }
+
+    /// Refuses a new server whose quota would stop the cluster's writes. One that does not lower
+    /// the cluster's limit is accepted, so that a full cluster can still replace its servers.
+    pub(crate) fn check_new_quota(&self, server: Server) -> Result<(), NodeError> {
+        let Some(MemberQuota { bytes: quota, .. }) = self.quota_of(server) else { return Ok(()) };
+        let bytes = self.engine.data_bytes();
+        let lowers_limit = self.voter_quotas().all(|voter| quota < voter.bytes);
+        if !lowers_limit || bytes <= quota / 100 * MAX_PERCENT_AT_JOIN {
+            return Ok(());
+        }
+        Err(NodeError::Invalid(format!(
+            "cannot add {server}: the data and its history take {}, which is more than \
+             {MAX_PERCENT_AT_JOIN}% of its memory quota of {}. Restart it with more memory or a \
+             higher storage.memory-quota, or delete keys and then run `kv compact`",
+            ByteSize(bytes).display().iec(),
+            ByteSize(quota).display().iec()
+        )))
     }
 
     /// Waits for one interval. Then, on the leader, asks whether a follower is full although the
@@ -46,15 +74,14 @@ impl Router {
         // Ignore the alarm of a lagging server, which may still have data that has been deleted.
         let progress = engine.raft().heard();
         let is_current =
-            |server| progress.get(server).is_some_and(|peer| peer.matched >= commit_index);
-        let has_alarm = alarms.iter().any(is_current);
+            |server: &Server| progress.get(server).is_some_and(|peer| peer.matched >= commit_index);
+        let members = engine.raft().members();
+        let full_voter =
+            alarms.into_iter().filter(is_current).find(|server| members.is_voter(*server));
 
         // Remember the size at which the alarm began, so that writes resume once the data shrinks.
-        let alarm_bytes = &engine.capacity.alarm_bytes;
-        if !has_alarm {
-            alarm_bytes.set(None);
-        } else if alarm_bytes.get().is_none() {
-            alarm_bytes.set(Some(bytes.max(engine.total_bytes())));
-        }
+        let alarm = &engine.capacity.alarm;
+        let bytes = alarm.get().map_or(bytes.max(engine.total_bytes()), |alarm| alarm.bytes);
+        alarm.set(full_voter.map(|server| MemberQuota { bytes, server }));
     }
 }
