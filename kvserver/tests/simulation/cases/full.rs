@@ -16,12 +16,16 @@ use kv_workload::put;
 use kvclient::protocol::Server;
 use labrpc::context;
 use scenario::Scenario;
+use serde_json::json;
 use std::time::Duration;
 use tokio::time::sleep;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, deleted_keys_do_not_keep_the_store_full),
     case!(3, the_quota_of_a_member_counts_while_it_is_down),
+    case!(2, a_server_with_too_small_a_quota_joins_only_after_it_is_raised),
+    case!(2, a_full_cluster_accepts_a_server_with_the_same_quota),
+    case!(1, the_quota_of_a_learner_does_not_stop_writes),
     case!(3, newer_commands_work_while_a_member_is_down),
     case!(3, the_limit_on_results_does_not_change_what_a_transaction_does),
     case!(1, a_transaction_is_refused_if_its_response_exceeds_a_message),
@@ -93,6 +97,7 @@ async fn the_quota_of_a_member_counts_while_it_is_down(servers: &Servers) {
     write(servers, "large", 200_000).await.expect("there is space");
     assert_eq!(write(servers, "a", 1).await, Err(NodeError::NoSpace));
     servers.wait_for_problem(1, "memory quota of s3").await;
+    assert!(servers.cluster().is_full().await);
 
     // This server has never met s3.
     servers.add(4, |_| {}).await;
@@ -105,6 +110,55 @@ async fn the_quota_of_a_member_counts_while_it_is_down(servers: &Servers) {
     let leave = async |node: &NodeClient| node.leave(context(), Server(3)).await;
     servers.request(leave).await.expect("s3 is removed");
     wait_until("a write succeeds", async || write(servers, "a", 1).await.is_ok()).await;
+}
+
+async fn a_server_with_too_small_a_quota_joins_only_after_it_is_raised(servers: &Servers) {
+    servers.use_tls();
+    servers.start().await;
+    write(servers, "large", 200_000).await.expect("there is no quota");
+    // The second quota would be reached a moment after the server has joined.
+    for quota in [100_000, 215_000] {
+        servers.add(3, |settings| settings.memory_quota = Some(quota)).await;
+        sleep(Duration::from_secs(10)).await;
+        let join = async |node: &NodeClient| {
+            node.join(context(), Server(3), Some(servers.address(3)), None).await
+        };
+        assert_fails_with(servers.request(join).await, "of its memory quota");
+        write(servers, "a", 1).await.expect("s3 is not a member");
+        servers.stop(3).await;
+        sleep(Duration::from_secs(3)).await;
+        write(servers, "a", 1).await.expect("s3 is not a member");
+    }
+    servers.add(3, |settings| settings.memory_quota = Some(1 << 20)).await;
+    servers.wait_for_voters(1, 3).await;
+}
+
+async fn a_full_cluster_accepts_a_server_with_the_same_quota(servers: &Servers) {
+    servers.start_all(|settings| settings.memory_quota = Some(100_000)).await;
+    write(servers, "large", 200_000).await.expect("there is space");
+    servers.add(3, |settings| settings.memory_quota = Some(100_000)).await;
+    servers.wait_for_voters(1, 3).await;
+}
+
+async fn the_quota_of_a_learner_does_not_stop_writes(servers: &Servers) {
+    servers.start().await;
+    let url = format!("http://{}", servers.address(2));
+    let learner = json!({"peerURLs": [url], "isLearner": true});
+    servers.json(1, "cluster/member/add", &learner).await.expect("the URL is new");
+    servers.add(2, |settings| settings.memory_quota = Some(100_000)).await;
+    servers.wait_for_members(&[1, 2]).await;
+    write(servers, "large", 200_000).await.expect("there is space");
+    sleep(Duration::from_secs(3)).await;
+
+    write(servers, "a", 1).await.expect("s2 does not vote");
+    assert!(!servers.cluster().is_full().await);
+    servers.wait_for_problem(2, "s2 may run out of memory").await;
+    let promotion = servers.json(1, "cluster/member/promote", &json!({"ID": 2})).await;
+    assert_fails_with(promotion.map_err(|(_, message)| message), "of its memory quota");
+
+    servers.stop(2).await;
+    sleep(Duration::from_secs(3)).await;
+    write(servers, "a", 1).await.expect("s2 does not vote");
 }
 
 async fn newer_commands_work_while_a_member_is_down(servers: &Servers) {

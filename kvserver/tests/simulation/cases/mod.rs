@@ -23,6 +23,7 @@ macro_rules! case {
 
 mod basics;
 mod certificates;
+mod connections;
 mod copies;
 mod etcd;
 mod full;
@@ -51,6 +52,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         basics::CASES,
         &etcd::cases(),
         certificates::CASES,
+        connections::CASES,
         copies::CASES,
         full::CASES,
         leases::CASES,

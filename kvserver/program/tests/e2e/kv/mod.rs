@@ -126,6 +126,7 @@ fn status_and_membership() {
         &[
             status::leadership_is_transferred_on_request_and_before_shutdown,
             status::status_shows_failed_servers_and_remaining_tolerance,
+            status::the_quota_of_a_stopped_server_is_reported,
             status::member_with_a_duplicate_address_is_not_ready,
             status::reinstalled_server_is_not_counted_until_it_is_replaced,
         ],

@@ -62,6 +62,30 @@ pub(crate) fn status_shows_failed_servers_and_remaining_tolerance(cluster: &mut 
     assert_eq!(code, 3, "{stderr}");
 }
 
+pub(crate) fn the_quota_of_a_stopped_server_is_reported(cluster: &mut Cluster) {
+    cluster.ok(&["put", "k", "v"]);
+    cluster.stop(1);
+    cluster.start_node_with(1, |settings| settings.memory_quota = Some(1));
+    let reports_quota = |cluster: &Cluster| {
+        let status = cluster.kv(&["status"], "").1;
+        status.contains("s2: writes are rejected") && status.contains("s3: writes are rejected")
+    };
+    wait_until("the others know the quota", || reports_quota(cluster));
+    // This is also the server that `kv` tries first.
+    cluster.stop(1);
+
+    for command in [&["status"][..], &["put", "k", "w"]] {
+        wait_until("the command names the quota", || {
+            let (code, _, stderr) = cluster.kv(command, "");
+            assert_eq!(code, 3, "{command:?}: {stderr}");
+            stderr.contains("memory quota") && !stderr.contains("Also,")
+        });
+    }
+
+    cluster.start_node(1);
+    healthy_status(cluster);
+}
+
 pub(crate) fn member_with_a_duplicate_address_is_not_ready(cluster: &mut Cluster) {
     cluster.ok(&["put", "a", "1"]);
     for server in 2..=3 {
