@@ -217,7 +217,11 @@ impl ServerContext {
         // The member is a running learner. Asking to add it again makes it a voter if it has caught
         // up.
         match self.session.clone().join(context(), server, None, None).await {
-            Err(NodeError::UnderWay | NodeError::Invalid(_)) => return Err(not_in_sync_error()),
+            Err(NodeError::UnderWay | NodeError::Invalid(_)) => {
+                // Tools retry after etcd's error, which would not help if the quota is the reason.
+                self.session.node.router.check_new_quota(server)?;
+                return Err(not_in_sync_error());
+            }
             result => result?,
         }
         Ok(self.members_after_change().await)
