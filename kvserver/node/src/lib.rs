@@ -48,6 +48,8 @@ pub use lifecycle::open::OpenedState;
 pub use lifecycle::process::{Exit, Process, RunningServer};
 pub use lifecycle::recover::RecoveryReport;
 pub use node::{Handle, NodeClient, ServerThread};
-pub use offline::{adopt, last_entry, recover, restore};
+pub use offline::{
+    adopt, create_cluster_early, last_entry, member_files, recover, restore, would_create_cluster,
+};
 pub use settings::{Service, Settings};
 pub use storage::directory::DataDir;

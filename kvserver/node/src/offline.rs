@@ -1,16 +1,47 @@
 //! The commands that work on the real data directory of a server that is not running.
 
 use crate::error::{StartError, failed_to};
+use crate::lifecycle;
 use crate::lifecycle::recover::{RecoveryReport, open};
 use crate::settings::Settings;
+use crate::storage::cluster_files::write_cluster;
 use crate::storage::directory::DataDir;
+use crate::storage::member_file::MemberFile;
 use futures::FutureExt;
 use raft::core::{Index, Term};
 use raft::storage::Store;
 use std::fs;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
+
+/// Whether the server would create an empty cluster when it starts, without asking any other.
+///
+/// # Errors
+/// Returns an error if the data directory cannot be read.
+pub fn would_create_cluster(settings: &Settings) -> Result<bool, StartError> {
+    lifecycle::open::would_create_cluster(&DataDir::real(&settings.data), settings)
+}
+
+/// If the server would create a cluster when it starts, does that now.
+///
+/// # Errors
+/// Returns an error if the data directory cannot be read or written.
+pub fn create_cluster_early(settings: &Settings) -> Result<(), StartError> {
+    if !would_create_cluster(settings)? {
+        return Ok(());
+    }
+    labrpc::private::create_dir_all(&settings.data)
+        .map_err(failed_to("create the data directory"))?;
+    let service = settings.service.unwrap_or_default();
+    write_cluster(&DataDir::real(&settings.data), &[settings.me], service, None)
+        .map_err(failed_to("store the new cluster's information"))
+}
+
+/// Returns the files in [`Settings::member_file_folders`] that show this server as a member.
+pub fn member_files(settings: &Settings) -> Vec<PathBuf> {
+    MemberFile::all(settings).iter().filter(|file| file.exists()).map(MemberFile::path).collect()
+}
 
 /// Returns the term and index of a server's last log entry. In any majority, the server with the
 /// most up-to-date log (by term, then by index) has every committed entry.

@@ -1,8 +1,11 @@
 //! The identity of a server that manages its own certificates: it founds a cluster, or joins one
 //! with a token.
 //!
-//! Invariant: the directory with the identity appears complete or not at all, and a token is used
-//! only without it.
+//! Invariants
+//! - The directory with the identity appears complete or not at all, and a token is used only
+//!   without it.
+//! - The first server creates its cluster before its identity. An identity without a cluster
+//!   therefore means [lost data](crate::lost_data), and never an interrupted first start.
 
 use crate::Failure;
 use crate::settings::{IDENTITY_FILE, Settings, values};
@@ -29,7 +32,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(300);
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Creates this server's identity. `settings` must have been checked.
-pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
+pub(crate) fn create(settings: &Settings, server: &kv_node::Settings) -> Result<(), Failure> {
     let folder = settings.identity_folder();
     let to_failure = |error: io::Error| {
         Failure::failed(format!("cannot store the certificates in {}: {error}", folder.display()))
@@ -60,10 +63,13 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
         }
     } else {
         certificates::make(&staging_dir, &[], current_year()).map_err(to_failure)?;
+        kv_node::create_cluster_early(server)
+            .map_err(|error| Failure::failed(format!("{} cannot start: {error}", server.me)))?;
+        sync_folder(Path::new(settings.text("storage.data"))).map_err(to_failure)?;
     }
 
     // Write the identity file. It includes `join`, because a restart before the first contact would
-    // otherwise found a new cluster.
+    // otherwise not find the cluster.
     let id = values::find(&id, &Default::default()).unwrap_or(Server(1)).to_string();
     let cluster =
         [("name", name.as_str()), ("address", &address), ("join", settings.text("cluster.join"))];

@@ -10,6 +10,7 @@ mod dev;
 mod health;
 mod identity;
 mod log;
+mod lost_data;
 mod memory;
 mod open;
 mod open_files;

@@ -7,7 +7,7 @@ use crate::open::{Event, open};
 use crate::open_files::limit_connections;
 use crate::settings::{Plan, Settings};
 use crate::sockets::Socket;
-use crate::{Failure, identity, log, stop, system};
+use crate::{Failure, identity, log, lost_data, stop, system};
 use kv_cluster::auth::Client;
 use kv_http::{Backend, Forwarder, Sessions};
 use kv_node::ServerThread;
@@ -32,8 +32,8 @@ pub(crate) fn main(
     if settings.needs_identity() {
         // Check the settings before a token is used up. Load them again afterwards, because the
         // identity adds to them.
-        settings.plan().map_err(Failure::usage_errors)?;
-        identity::create(&settings)?;
+        let plan = settings.plan().map_err(Failure::usage_errors)?;
+        identity::create(&settings, &plan.server)?;
         settings = load()?;
     }
 
@@ -54,7 +54,8 @@ pub(crate) fn main(
     let plan = settings.plan().map_err(Failure::usage_errors)?;
     let mut log = log::start(&plan.log)?;
 
-    let result = serve(plan, until_stdin_closes);
+    let result =
+        lost_data::check(&settings, &plan.server).and_then(|()| serve(plan, until_stdin_closes));
     result.inspect_err(|error| log.log_failure(error))
 }
 

@@ -11,7 +11,7 @@ use crate::storage::disk_machine::LoadedSnapshot;
 use crate::storage::meter::Meter;
 use crate::storage::origin;
 use crate::storage::replay::{RaftStorage, replay_committed};
-use crate::storage::stored_backup::remove_backup;
+use crate::storage::stored_backup::{INCOMPLETE_FILE, remove_backup, stored_backup};
 use kv_http::metrics::Metrics;
 use raft::core::{Index, Saved};
 use raft_wal::Wal;
@@ -71,7 +71,7 @@ pub(super) async fn open(
         let disk = wal.snapshots().disk();
         Some(join::fetch_cluster_info(settings, disk).await?)
     } else if settings.members.len() == 1 {
-        // There are no other servers that could have data.
+        // There are no other servers to ask. See `would_create_cluster`.
         let addresses = settings.members.clone();
         let cluster = settings.cluster.clone();
         // Earlier versions did not store the initial members.
@@ -116,6 +116,29 @@ pub(super) async fn open(
     let address_book = address_book.map_err(failed_to("store the servers' addresses"))?;
 
     Ok(OpenedState { wal, address_book, storage, snapshot, last_index })
+}
+
+/// Whether a start would create an empty cluster without asking any other server.
+pub(crate) fn would_create_cluster(dir: &DataDir, settings: &Settings) -> Result<bool, StartError> {
+    let backup = stored_backup(dir).map_err(failed_to("read the data directory"))?;
+    if backup.is_some() || dir.exists(INCOMPLETE_FILE) {
+        return Ok(false);
+    }
+
+    let has_log = raft_wal::incarnation(&*dir.folder)? > 0;
+    let stored_cluster = read_cluster(dir)
+        .map_err(failed_to("read the cluster information in the data directory"))?;
+    if let Some(cluster) = stored_cluster {
+        // Only the log knows of the members that were added later.
+        let has_lost_log = !has_log && origin::has_started(dir);
+        return Ok(has_lost_log && cluster.initial_members == [settings.me]);
+    }
+    if !settings.join.is_empty() || settings.members.len() > 1 {
+        return Ok(false);
+    }
+
+    // A failed attempt to join leaves an empty log. Early versions stored nothing but the log.
+    Ok(!has_log || dir.open_log(settings)?.last_index() == 0)
 }
 
 /// Whether a server with an empty log has yet to join, although it has stored a cluster. It may

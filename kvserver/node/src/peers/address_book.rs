@@ -21,6 +21,7 @@ use crate::storage::cluster_files::{
     FIRST_DISK_FILE, JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster,
 };
 use crate::storage::directory::DataDir;
+use crate::storage::member_file::MemberFile;
 use crate::storage::stored_backup::{NAME_SEPARATOR, stored_backup};
 use futures::future::join_all;
 use labrpc::system;
@@ -115,6 +116,8 @@ pub(crate) struct InitialCluster {
 pub(crate) struct AddressBook {
     pub(crate) dir: DataDir,
     me: Server,
+    /// The files to create when this server first accepts another one.
+    pending_member_files: Cell<Vec<MemberFile>>,
     /// The cluster name that the servers use internally. It differs from the configured name if the
     /// cluster was restored or recovered, to distinguish it from the original cluster.
     pub(crate) cluster: String,
@@ -247,6 +250,7 @@ impl AddressBook {
         let address_book = AddressBook {
             dir: dir.clone(),
             me,
+            pending_member_files: Cell::new(MemberFile::all(settings)),
             cluster: internal_name.unwrap_or_else(|| settings.cluster.clone()),
             initial_members,
             service,
@@ -301,6 +305,13 @@ impl AddressBook {
         write_cluster(&self.dir, &self.initial_members, self.service, None)?;
         self.become_member();
         Ok(())
+    }
+
+    /// Records outside the data directory that the cluster has other servers.
+    pub(crate) fn create_member_files(&self) {
+        for file in self.pending_member_files.take() {
+            file.create();
+        }
     }
 
     /// Restarts this server in the given mode.

@@ -153,6 +153,7 @@ impl Admission {
             return Ok(());
         }
         self.disks.accept(server, identity.into(), address)?;
+        self.address_book.create_member_files();
 
         // The members' profiles follow the history in the extension. Earlier versions send none.
         let profiles = match decode::<(DiskHistory, _)>(extension) {

@@ -49,6 +49,8 @@ pub struct Settings {
     pub service: Option<Service>,
     /// The data directory.
     pub data: PathBuf,
+    /// Directories outside `data` in which the server records that its cluster has other members.
+    pub member_file_folders: Vec<PathBuf>,
     /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
     /// A follower starts an election if it has not heard from the leader for between one and two
@@ -107,6 +109,7 @@ impl Settings {
             max_connections: usize::MAX,
             service: None,
             data,
+            member_file_folders: Vec::new(),
             heartbeat: Duration::from_millis(50),
             election_timeout: Duration::from_millis(300),
             max_entries: 256,

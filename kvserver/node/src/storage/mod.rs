@@ -6,6 +6,7 @@ pub(crate) mod data_view;
 pub(crate) mod directory;
 pub(crate) mod disk_copy;
 pub(crate) mod disk_machine;
+pub(crate) mod member_file;
 pub(crate) mod meter;
 pub(crate) mod origin;
 pub(crate) mod replay;

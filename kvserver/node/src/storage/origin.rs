@@ -141,6 +141,11 @@ pub(crate) fn check(dir: &DataDir, settings: &Settings) -> Result<(), StartError
     )))
 }
 
+/// Whether a server has recorded a start in this directory.
+pub(crate) fn has_started(dir: &DataDir) -> bool {
+    dir.exists(FILE)
+}
+
 /// Records a start, and the segment to which the log is written. Returns the earlier starts.
 pub(crate) fn record_start(dir: &DataDir, start: Start, segment: &str) -> io::Result<Vec<Start>> {
     let mut origin = Origin::read(dir)?;

@@ -13,7 +13,7 @@ use kv_http::ListenAddress;
 use kv_node::StartError;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{self, Path, PathBuf};
 
 /// The setting for the only socket that never uses TLS.
 const HEALTH_LISTEN: &str = "health.listen";
@@ -108,6 +108,7 @@ impl Settings {
         let mut server = self.offline_settings().map_err(|error| vec![error.to_string()])?;
         self.apply_addresses(&mut server, own_entry);
         self.apply_server_options(&mut server);
+        server.member_file_folders = self.member_file_folders(&server);
         match values::find_replaced_server(self.text("cluster.replace"), &nodes) {
             Ok(replaced) => server.replaces = replaced,
             Err(error) => errors.push(format!("{}: {error}", self.origin("cluster.replace"))),
@@ -213,6 +214,22 @@ impl Settings {
         server.audit = self.is_on("log.audit");
         server.trace = self.path("storage.trace");
         server.trace_bytes = self.value("storage.trace-size", values::parse_size);
+    }
+
+    /// Returns where the server leaves evidence of its cluster, in case it loses its data.
+    fn member_file_folders(&self, server: &kv_node::Settings) -> Vec<PathBuf> {
+        // An identity is evidence enough, and other listed servers would be asked.
+        if self.has_identity() || server.members.len() > 1 {
+            return Vec::new();
+        }
+
+        // A server writes to the directory of its certificate only if it has the CA's key.
+        let mut neighbors = vec![server.data.clone()];
+        if server.authority_key.is_some() {
+            neighbors.extend(self.path("security.certificate"));
+        }
+        let folder_of = |file| Some(path::absolute(file).ok()?.parent()?.to_owned());
+        neighbors.into_iter().filter_map(folder_of).collect()
     }
 
     fn log_settings(&self, me: Server) -> log::Settings {

@@ -42,6 +42,12 @@ impl Machine {
         program
     }
 
+    #[track_caller]
+    fn assert_data_is_missed(&self, options: &[&str]) {
+        let (code, _, error) = output(self.command(options).arg("--until-stdin-closes"));
+        assert!(code == Some(1) && error.contains("its log is missing"), "{code:?}: {error}");
+    }
+
     fn file(&self, name: &str) -> PathBuf {
         self.cluster.folder().join("kv-data/tls").join(name)
     }
@@ -144,6 +150,46 @@ fn a_token_admits_one_machine() {
         Server(7)
     );
     assert!(!first_server.output_lines().concat().contains("kvjoin"));
+}
+
+#[test]
+fn the_first_server_creates_its_cluster_only_once() {
+    let machine = Machine::new();
+    let data = machine.cluster.data(1);
+    // A first start that fails after it has created the identity can be repeated.
+    let (code, ..) = output(&mut machine.command(&["--security-auto", "--log-folder=/dev/null"]));
+    assert!(code != Some(0) && machine.file("identity.yaml").exists());
+    machine.start(&[]).stop();
+
+    // First it loses only the log, and then the whole directory.
+    for file in data.read_dir().expect("the directory exists").flatten() {
+        if !["members", "origin", "places"].iter().any(|name| file.file_name() == *name) {
+            fs::remove_file(file.path()).expect("the file exists");
+        }
+    }
+    machine.assert_data_is_missed(&[]);
+    fs::remove_dir_all(&data).expect("the directory exists");
+    machine.assert_data_is_missed(&[]);
+    machine.assert_data_is_missed(&["--security-auto"]);
+
+    fs::remove_dir_all(machine.file("")).expect("the directory exists");
+    machine.start(&["--security-auto"]);
+}
+
+#[test]
+fn a_cluster_that_has_grown_from_one_server_is_not_created_again() {
+    let [first, second] = [(); 2].map(|()| Machine::new());
+    // A server that has always been alone may start over.
+    first.start(&[]).stop();
+    fs::remove_dir_all(first.cluster.data(1)).expect("the directory exists");
+    let first_server = first.start(&[]);
+    second.start(&["--id=s2", &first.join_option()]).wait_for_line("joined the cluster");
+    drop(first_server);
+
+    for (machine, id) in [(first, 1), (second, 2)] {
+        fs::remove_dir_all(machine.cluster.data(id)).expect("the directory exists");
+        machine.assert_data_is_missed(&[&format!("--id=s{id}")]);
+    }
 }
 
 #[test]

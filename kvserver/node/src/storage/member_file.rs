@@ -1,0 +1,46 @@
+//! A file outside the data directory, which shows that a server has belonged to a cluster of several.
+//! It outlives the loss of that directory. Its content is the configured name of the cluster.
+
+use crate::settings::Settings;
+use crate::storage::directory::DataDir;
+use std::path::PathBuf;
+
+pub(crate) struct MemberFile {
+    dir: DataDir,
+    name: String,
+    text: String,
+}
+
+impl MemberFile {
+    /// Returns all of a server's files, whether or not they exist.
+    pub(crate) fn all(settings: &Settings) -> Vec<MemberFile> {
+        let file_in = |folder: &PathBuf| MemberFile {
+            dir: DataDir::real(folder),
+            name: format!("member-{}", settings.me),
+            text: format!("{}\n", settings.cluster),
+        };
+        settings.member_file_folders.iter().map(file_in).collect()
+    }
+
+    pub(crate) fn path(&self) -> PathBuf {
+        self.dir.folder.path(&self.name)
+    }
+
+    /// Whether the file exists, and names this server's cluster.
+    pub(crate) fn exists(&self) -> bool {
+        matches!(self.dir.read(&self.name), Ok(Some(text)) if text == self.text)
+    }
+
+    /// Creates the file if possible. A server needs write access only to its data directory.
+    pub(crate) fn create(&self) {
+        if !self.exists()
+            && let Err(error) = self.dir.write(&self.name, &self.text)
+        {
+            tracing::info!(
+                "cannot write {}: {error}. Make sure that `cluster.join` is set, so that this \
+                 server does not create a second cluster if it loses its data",
+                self.path().display()
+            );
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Keeps a server that has lost its data from creating its cluster a second time. Clients could not
+//! tell the two clusters apart, and the new one would acknowledge writes that the other never sees.
+//!
+//! A server whose settings name other servers asks them. Any other server relies on what is left
+//! outside its data directory: its [identity](crate::identity), which no version creates for more
+//! than one cluster, or else the files that it wrote when it first met another server.
+
+use crate::Failure;
+use crate::settings::Settings;
+
+/// Refuses a start that would create an empty cluster, if the server already belongs to one.
+pub(crate) fn check(settings: &Settings, server: &kv_node::Settings) -> Result<(), Failure> {
+    let me = server.me;
+    let evidence = if settings.has_identity() {
+        vec![settings.identity_folder()]
+    } else {
+        kv_node::member_files(server)
+    };
+    let to_failure = |error| Failure::failed(format!("{me} cannot start: {error}"));
+    if evidence.is_empty() || !kv_node::would_create_cluster(server).map_err(to_failure)? {
+        return Ok(());
+    }
+
+    let data = server.data.display();
+    let evidence: Vec<_> = evidence.iter().map(|path| path.display().to_string()).collect();
+    let evidence = evidence.join(" and ");
+    let replacement = if settings.has_identity() {
+        format!("move {evidence} away, and start with a new `--cluster-token`")
+    } else {
+        "start a server with a new ID".to_owned()
+    };
+    Err(Failure::failed(format!(
+        "{me} cannot start: its log is missing from {data}, but according to {evidence} it already \
+         belongs to a cluster. If the data is on another disk, mount it. If it is lost and the \
+         other servers are running, replace {me}: {replacement}, `--cluster-join` and \
+         `--cluster-replace {me}`. If the whole cluster is lost, run `kvserver restore BACKUP`, or \
+         delete {evidence} to create an empty cluster"
+    )))
+}
