@@ -9,10 +9,10 @@
 
 use crate::Failure;
 use crate::settings::{IDENTITY_FILE, Settings, values};
+use kv_cluster::Files;
 use kv_cluster::certificates::{self, Holder, current_year, write_new};
 use kv_cluster::join::{Enrollment, JoinToken};
 use kv_cluster::tls::rotation::IssuerFiles;
-use kv_cluster::{Files, Tls};
 use labrpc::private;
 use raftlab_types::Server;
 use std::fs::{self, File};
@@ -189,8 +189,8 @@ fn certificate_hosts(settings: &Settings) -> Vec<String> {
 pub(crate) enum Certificates {
     /// All of its identity: for the server, and for the administrator who runs `kv` on its machine.
     Managed { folder: PathBuf, holders: [Holder; 2] },
-    /// The operator's file, which is replaced only if it is not valid.
-    Provided(IssuerFiles),
+    /// The operator's file, which is replaced only because of its dates.
+    Provided { issuer: IssuerFiles, server: Server },
 }
 
 impl Certificates {
@@ -202,10 +202,10 @@ impl Certificates {
                 certificate: settings.path("security.certificate")?,
                 key: settings.path("security.key")?,
             };
-            return Some(Certificates::Provided(IssuerFiles {
-                files,
-                authority_key: settings.path("security.authority-key")?,
-            }));
+            let issuer =
+                IssuerFiles { files, authority_key: settings.path("security.authority-key")? };
+            let server = settings.offline_settings().ok()?.me;
+            return Some(Certificates::Provided { issuer, server });
         }
 
         let hosts = certificate_hosts(settings);
@@ -217,18 +217,12 @@ impl Certificates {
     fn update(&self) -> io::Result<()> {
         match self {
             Certificates::Managed { folder, holders } => {
-                certificates::keep_current(folder, holders, current_year())
+                // A certificate that an operator has put there may be the only copy.
+                let mut holders = holders.to_vec();
+                holders.retain(|holder| !holder.has_foreign_certificate(folder));
+                certificates::keep_current(folder, &holders, current_year())
             }
-            Certificates::Provided(IssuerFiles { files, .. })
-                if Tls::open(files.clone()).is_ok_and(|tls| tls.is_valid()) =>
-            {
-                Ok(())
-            }
-            Certificates::Provided(issuer) => issuer.authority()?.reissue(
-                &issuer.files.certificate,
-                &issuer.files.key,
-                current_year(),
-            ),
+            Certificates::Provided { issuer, server } => issuer.renew_if_out_of_date(*server),
         }
     }
 

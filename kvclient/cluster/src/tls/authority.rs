@@ -59,7 +59,7 @@ fn certificate_params(
 }
 
 /// Whether the certificate contains the public half of this key.
-fn has_key(certificate: &CertificateDer<'_>, key: &Key) -> bool {
+pub(super) fn has_key(certificate: &CertificateDer<'_>, key: &Key) -> bool {
     parse(certificate)
         .is_ok_and(|parsed| *parsed.public_key().subject_public_key.data == *key.der_bytes())
 }

@@ -12,7 +12,7 @@
 use crate::tls::authority::VALIDITY_YEARS;
 use crate::tls::key::Key;
 use crate::tls::pem::{Replacement, read_certificates, replace, to_pem};
-use crate::tls::x509::{Names, common_name, expiry_times};
+use crate::tls::x509::{Names, common_name, expiry_times, is_issued_by, parse};
 use crate::tls::{ANY_SERVER, Anchor, Authority, Files, Tls, server_name};
 use kv_store::auth::Secret;
 use labrpc::private;
@@ -33,6 +33,17 @@ pub struct Holder {
 }
 
 impl Holder {
+    /// Whether its file in `folder` contains another holder's certificate, or one from a CA that is
+    /// not in `ca.pem`.
+    pub fn has_foreign_certificate(&self, folder: &Path) -> bool {
+        let Ok(chain) = read_certificates(&self.certificate_path(folder)) else { return false };
+        let trusted = read_certificates(&folder.join("ca.pem")).unwrap_or_default();
+        let is_own = common_name(&chain[0]) == self.name
+            && trusted.iter().any(|issuer| is_issued_by(&chain[0], issuer));
+        // A file that is damaged beyond parsing is of no use to anybody.
+        !is_own && parse(&chain[0]).is_ok()
+    }
+
     fn certificate_path(&self, folder: &Path) -> PathBuf {
         folder.join(format!("{}.pem", self.name))
     }

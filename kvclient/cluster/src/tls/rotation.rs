@@ -7,14 +7,17 @@
 //! Decision: a server keeps its old certificate until the operator finishes the rotation. Reason:
 //! clients that have only the old `ca.pem` could not verify the new one.
 
+use crate::tls::authority::has_key;
 use crate::tls::certificates::current_year;
+use crate::tls::key::Key;
 use crate::tls::pem::{Replacement, read_certificates, replace, to_pem};
-use crate::tls::x509::{Names, is_issued_by};
-use crate::tls::{Authority, Files};
+use crate::tls::verify::is_valid_for;
+use crate::tls::x509::{Names, is_issued_by, parse};
+use crate::tls::{Authority, Files, server_name};
 use kv_store::auth::Secret;
 use raftlab_types::Server;
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -104,6 +107,32 @@ impl IssuerFiles {
     /// Fails in the same cases as [`Authority::open`].
     pub fn authority(&self) -> io::Result<Authority> {
         Authority::open(&self.files.authority, &self.authority_key)
+    }
+
+    /// Renews the certificate of `server` if it has expired or is not valid yet. A file with any
+    /// other problem stays as it is: the operator may have named the wrong one, or be in the middle
+    /// of replacing the files.
+    ///
+    /// # Errors
+    /// Returns an error if a file cannot be read or written.
+    pub fn renew_if_out_of_date(&self, server: Server) -> io::Result<()> {
+        let Files { authority, certificate, key } = &self.files;
+        let current = read_certificates(certificate)?.remove(0);
+        if parse(&current)?.validity().is_valid() {
+            return Ok(());
+        }
+
+        let trusted = read_certificates(authority)?;
+        let is_own = is_valid_for(&current, &server_name(server))
+            && has_key(&current, &Key::read(key)?)
+            && trusted.iter().any(|issuer| is_issued_by(&current, issuer));
+        // One file can also hold the key or the trusted CAs, which a new certificate would erase.
+        let has_other_use =
+            trusted.contains(&current) || PrivateKeyDer::from_pem_file(certificate).is_ok();
+        if !is_own || has_other_use {
+            return Ok(());
+        }
+        self.authority()?.reissue(certificate, key, current_year())
     }
 
     /// Checks that a rotation can replace the files.

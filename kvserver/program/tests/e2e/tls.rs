@@ -1,7 +1,7 @@
 //! A single server with certificates.
 
 use crate::support::{SINGLE_SERVER, kvserver, output, parse_port};
-use kv_cluster::certificates::{Holder, make};
+use kv_cluster::certificates::{Holder, current_year, make};
 use kv_cluster::{Files, Options, Tls};
 use kv_testing::{Cluster, block_on, wait_for};
 use labrpc::process::http;
@@ -24,6 +24,55 @@ fn a_server_with_certificates_serves_clients_and_health_checks() {
         systemd_unit_starts_a_server_with_its_certificate,
     ] {
         check(&mut cluster);
+    }
+}
+
+#[test]
+fn a_server_replaces_only_its_own_certificate_and_only_because_of_its_dates() {
+    let holders =
+        ["s1", "s2"].map(|name| Holder { name: name.to_owned(), server: true, hosts: Vec::new() });
+    let operator_files = "--security-authority=own/ca.pem --security-authority-key=own/ca-key.pem";
+    for age in [0, 20, -20] {
+        let folder = tempfile::tempdir().expect("a directory");
+        let path = |name: &str| folder.path().join(name);
+        let read = |name: &str| fs::read(path(name)).expect("the file exists");
+        // The invalid heartbeat stops the server once it has looked at its certificate.
+        let is_replaced = |certificate: &str, options: &str| {
+            let before = read(certificate);
+            let mut command = kvserver(&["run", "--raft-heartbeat=1h"]);
+            output(command.args(options.split_whitespace()).current_dir(&folder));
+            read(certificate) != before
+        };
+        for name in ["own", "next", "kv-data/tls"] {
+            make(&path(name), &[], current_year()).expect("a CA");
+            make(&path(name), &holders, current_year() - age).expect("certificates");
+        }
+        fs::write(path("both.pem"), [read("own/s1.pem"), read("own/s1-key.pem")].concat())
+            .expect("the file is written");
+
+        for (certificate, key, expected) in [
+            ("own/s2.pem", "own/s1-key.pem", false),
+            ("own/s2.pem", "own/s2-key.pem", false),
+            ("own/ca.pem", "own/ca-key.pem", false),
+            ("own/s1.pem", "own/s2-key.pem", false),
+            ("next/s1.pem", "next/s1-key.pem", false),
+            ("both.pem", "both.pem", false),
+            ("own/s1.pem", "own/s1-key.pem", age != 0),
+        ] {
+            let options = format!(
+                "{operator_files} --security-certificate={certificate} --security-key={key}"
+            );
+            assert_eq!(is_replaced(certificate, &options), expected, "{options}, {age} years old");
+        }
+
+        // The same holds among the files that a server manages itself.
+        let managed = "kv-data/tls/s1.pem";
+        fs::write(path("kv-data/tls/identity.yaml"), "id: s1\n").expect("the file is written");
+        assert!(is_replaced(managed, ""), "it lacks the server's host names");
+        for foreign in ["next/s1.pem", "kv-data/tls/s2.pem", "kv-data/tls/ca.pem"] {
+            fs::copy(path(foreign), path(managed)).expect("the file is written");
+            assert!(!is_replaced(managed, ""), "{foreign}, {age} years old");
+        }
     }
 }
 
