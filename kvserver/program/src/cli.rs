@@ -36,9 +36,14 @@ pub(crate) fn run() -> Result<(), Failure> {
                 &settings(options)?,
                 &expand_path(file)?,
                 options.get_flag("bump-revision"),
+                options.get_one("revision-increment").copied(),
             )
         }
-        Some(("recover", options)) => recover::main(&settings(options)?, options.get_flag("yes")),
+        Some(("recover", options)) => recover::main(
+            &settings(options)?,
+            options.get_flag("yes"),
+            options.get_one("revision-increment").copied(),
+        ),
         Some(("adopt", options)) => adopt::main(&settings(options)?),
         Some(("health", options)) => health::main(&settings(options)?, options.get_flag("ready")),
         Some(("completion", options)) => {
@@ -132,7 +137,7 @@ fn recover_command() -> Command {
     let yes = flag("yes").help(
         "Perform the recovery. Without this flag, the command only explains what would happen",
     );
-    with_settings(Command::new("recover")).about(about).arg(yes)
+    with_settings(Command::new("recover")).about(about).arg(yes).arg(revision_increment())
 }
 
 fn adopt_command() -> Command {
@@ -150,7 +155,22 @@ fn restore_command() -> Command {
         "Skip the revisions that may have been used after an etcd snapshot was taken, so that \
          clients notice the lost writes. Always done for a `kv backup` file",
     );
-    with_settings(Command::new("restore")).about(about).arg(backup).arg(bump_revision)
+    with_settings(Command::new("restore"))
+        .about(about)
+        .arg(backup)
+        .arg(bump_revision)
+        .arg(revision_increment())
+}
+
+fn revision_increment() -> Arg {
+    Arg::new("revision-increment")
+        .long("revision-increment")
+        .value_name("COUNT")
+        .value_parser(value_parser!(u64).range(1..))
+        .help(
+            "Add this number to the revision instead of moving it to 16 digits, which Lua clients \
+             such as APISIX cannot write. It must exceed the number of revisions that are lost",
+        )
 }
 
 fn completion_command() -> Command {

@@ -6,8 +6,13 @@ use kv_node::RecoveryReport;
 use raftlab_types::Server;
 use std::io::{self, Write};
 
-pub(crate) fn main(settings: &Settings, confirmed: bool) -> Result<(), Failure> {
-    let settings = settings.offline_settings().map_err(Failure::usage)?;
+pub(crate) fn main(
+    settings: &Settings,
+    confirmed: bool,
+    revision_increment: Option<u64>,
+) -> Result<(), Failure> {
+    let mut settings = settings.offline_settings().map_err(Failure::usage)?;
+    settings.revision_increment = revision_increment;
     let me = settings.me;
     let data = settings.data.display();
     let to_failure = |error| Failure::failed(format!("cannot recover: {error}"));

@@ -80,8 +80,14 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
     Ok(Box::new(Cursor::new(snapshot.backup)))
 }
 
-pub(crate) fn main(settings: &Settings, file: &Path, bump_revision: bool) -> Result<(), Failure> {
-    let settings = settings.offline_settings().map_err(Failure::usage)?;
+pub(crate) fn main(
+    settings: &Settings,
+    file: &Path,
+    bump_revision: bool,
+    revision_increment: Option<u64>,
+) -> Result<(), Failure> {
+    let mut settings = settings.offline_settings().map_err(Failure::usage)?;
+    settings.revision_increment = revision_increment;
     let me = settings.me;
     let description = if file == Path::new("-") {
         "the backup from standard input".to_owned()

@@ -27,6 +27,7 @@ use raft::core::reserved::members_in;
 use raft::core::{Hard, Index, Membership, Server, Term, Write};
 use raft::storage::Store;
 use raft_wal::Wal;
+use std::time::Duration;
 
 /// The result of a recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,7 +95,7 @@ impl DataDir {
         let name = format!("{}, recovered from {}", settings.cluster, settings.me);
         create_single_server_cluster(
             self,
-            settings.me,
+            settings,
             wal,
             position,
             Marker::Recovering,
@@ -120,36 +121,36 @@ impl DataDir {
 /// its snapshot, which comes after the last entry.
 ///
 /// A store's revisions resume above any that the previous cluster could have used, unless its data
-/// is marked with [`KEEP_REVISION`].
+/// is marked with [`KEEP_REVISION`], or the settings have an increment.
 pub(crate) async fn create_single_server_cluster(
     dir: &DataDir,
-    me: Server,
+    settings: &Settings,
     mut wal: Wal,
     (index, term): (Index, Term),
     marker: Marker,
     mut machine: DiskMachine,
     name: &str,
 ) -> Result<(), StartError> {
+    let me = settings.me;
     let since_epoch = labrpc::system::unix_time();
 
     // Remove what belongs to the previous cluster from a store, and move its revision ahead.
     let service = match &mut machine {
         DiskMachine::Store(log) => {
-            // No cluster sustains a million writes per second, so this exceeds every revision in
-            // any cluster created from this data, even if the data is used twice.
-            let microseconds = Revision::try_from(since_epoch.as_micros()).unwrap_or_default();
             let store = &mut log.machine.store;
+            let increment = settings.revision_increment;
+            let revision = first_revision(store.revision(), increment, since_epoch);
             store.take_metadata(Announcements::NAME);
             store.replace_token_key(secrets::token_key());
             match marker {
                 Marker::Restoring => {
                     let keeps_revision = store.take_metadata(KEEP_REVISION).is_some();
-                    if !keeps_revision {
-                        store.start_from_backup(microseconds);
+                    if !keeps_revision || increment.is_some() {
+                        store.start_from_backup(revision);
                     }
                 }
                 // The other servers may have committed different entries.
-                Marker::Recovering => store.start_without_history(microseconds),
+                Marker::Recovering => store.start_without_history(revision),
             }
             Service::Store
         }
@@ -180,6 +181,21 @@ pub(crate) async fn create_single_server_cluster(
     wal.committed(index);
 
     marker.remove(dir).map_err(failed_to("mark the data directory as complete"))
+}
+
+/// Returns the revision at which a new cluster starts, if its data ends at `last`.
+///
+/// Decision: the default is the time in microseconds. No cluster sustains a million writes per
+/// second, so it exceeds every revision in any cluster created from this data, even if the data is
+/// used twice. Rejected: a slower clock, whose 14 digits Lua clients could write; it would fall
+/// behind the clusters that earlier versions have created from the same data.
+fn first_revision(last: Revision, increment: Option<u64>, since_epoch: Duration) -> Revision {
+    let microseconds = Revision::try_from(since_epoch.as_micros()).unwrap_or_default();
+    match increment {
+        // Never get ahead of the clock, on which a later restore may rely.
+        Some(increment) => last.saturating_add_unsigned(increment).min(microseconds),
+        None => microseconds,
+    }
 }
 
 async fn write_and_sync(wal: &mut Wal, writes: Vec<Write>) -> Result<(), StartError> {

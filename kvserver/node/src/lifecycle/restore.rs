@@ -13,7 +13,8 @@ use crate::storage::cluster_files::{Marker, read_cluster, read_marked_cluster};
 use crate::storage::directory::{DataDir, FileCursor};
 use crate::storage::disk_machine::DiskMachine;
 use crate::storage::stored_backup::{
-    INCOMPLETE_FILE, NAME_SEPARATOR, PREFIX, remove_backup, stored_backup,
+    INCOMPLETE_FILE, NAME_SEPARATOR, PREFIX, read_increment, remove_backup, stored_backup,
+    write_increment,
 };
 use raft::core::Saved;
 use raft::storage::Store;
@@ -62,6 +63,12 @@ impl DataDir {
         io::copy(&mut tee, &mut io::sink()).map_err(store_error())?;
         tee.writer.flush().map_err(store_error())?;
         file.sync().map_err(store_error())?;
+
+        // Servers compare their digests, so they also notice different increments.
+        write_increment(self, settings.revision_increment).map_err(store_error())?;
+        if let Some(increment) = settings.revision_increment {
+            tee.hasher.update(&increment.to_le_bytes());
+        }
 
         // Give it its final name, which marks it as complete.
         let name = format!("{PREFIX}{:016x}", tee.hasher.digest());
@@ -140,9 +147,10 @@ pub(crate) async fn create_cluster(dir: &DataDir, settings: &Settings) -> Result
     let saved = wal.load();
     let position = (saved.log.last_index() + 1, saved.hard.term + 1);
     let name = format!("{}{NAME_SEPARATOR}{digest} on {}", settings.cluster, settings.me);
+    let revision_increment = read_increment(dir).map_err(failed_to("read the data directory"))?;
     create_single_server_cluster(
         dir,
-        settings.me,
+        &Settings { revision_increment, ..settings.clone() },
         wal,
         position,
         Marker::Restoring,

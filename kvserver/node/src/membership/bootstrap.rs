@@ -171,8 +171,8 @@ impl NewServer<'_> {
             .find(|(_, view)| !view.cluster.starts_with(backup_name))?;
         Some(format!(
             "{me} was restored from a backup, but {server} has different data. Either restore the \
-             same backup on all servers, each with an empty data directory, or empty the data \
-             directory of {me} to join {server}"
+             same backup on all servers, each with the same options and an empty data directory, \
+             or empty the data directory of {me} to join {server}"
         ))
     }
 

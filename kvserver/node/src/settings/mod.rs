@@ -68,6 +68,8 @@ pub struct Settings {
     pub max_history_age: Option<Duration>,
     /// All but this many revisions are compacted.
     pub max_history_revisions: Option<u64>,
+    /// What a restore or a recovery adds to the revision. `None` derives a safe one from the clock.
+    pub revision_increment: Option<u64>,
     /// Whether writes are synced to disk. If not, a power failure can lose acknowledged writes.
     pub fsync: bool,
     /// The size of the log's files. Each is filled with zeros before it is used.
@@ -118,6 +120,7 @@ impl Settings {
             memory_quota: None,
             max_history_age: None,
             max_history_revisions: None,
+            revision_increment: None,
             fsync: true,
             segment_bytes: raft_wal::Options::default().segment_bytes,
             reserve_bytes: None,

@@ -6,7 +6,9 @@ use super::{Servers, wait_until};
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
 use kv_cluster::protocol::Consistency;
 use kv_cluster::{Cluster, Options};
+use kv_node::{DataDir, Settings};
 use kv_store::auth::{AuthChange, AuthError, Secret};
+use kv_store::{Keys, Read};
 use labrpc::context;
 use scenario::Scenario;
 
@@ -15,6 +17,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, an_interrupted_restore_does_not_start_with_empty_data),
     case!(3, servers_without_the_backup_join_one_that_has_it),
     case!(3, a_restored_cluster_keeps_its_users_but_not_their_tokens),
+    case!(3, revisions_advance_by_a_chosen_increment),
 ];
 
 /// Waits until every server follows a leader, and knows that all are voters.
@@ -130,4 +133,45 @@ async fn a_restored_cluster_keeps_its_users_but_not_their_tokens(servers: &Serve
         send_auth(log_in().await, AuthRequest::WhoAmI).await,
         Ok(AuthResponse::Caller(Some(root())))
     );
+}
+
+async fn revisions_advance_by_a_chosen_increment(servers: &Servers) {
+    let write = async || {
+        servers.put("k").await;
+        let node = servers.node(1);
+        let response = node.find(context(), Read::of(Keys::all()), Consistency::Strong).await;
+        response.expect("s1 is running").expect("a leader").expect("the read is valid").revision
+    };
+    let settings = |server, increment| Settings {
+        revision_increment: Some(increment),
+        ..servers.settings(server)
+    };
+    servers.start().await;
+    let original = write().await;
+    let backup = back_up(&servers.node(1)).await.expect("the cluster runs the store");
+    let restore = async |server, increment| {
+        servers.wipe(&[server]);
+        let restore =
+            async |dir: &DataDir, settings: &Settings| dir.restore(settings, &*backup).await;
+        servers.run_offline(server, &settings(server, increment), restore).await.expect("no data");
+    };
+    servers.stop_all().await;
+
+    // The servers start without the option, and must agree on it.
+    for (server, increment) in [(1, 5), (2, 1_000), (3, 1_000)] {
+        restore(server, increment).await;
+    }
+    servers.start_all(|_| {}).await;
+    servers.wait_for_problem(2, "with the same options").await;
+    servers.stop_all().await;
+    restore(1, 1_000).await;
+    servers.start_all(|_| {}).await;
+    wait_until_all_are_voters(servers).await;
+    let restored = write().await;
+    assert_eq!(restored, original + 1_000 + 1);
+
+    servers.stop_all().await;
+    servers.run_offline(1, &settings(1, 70), DataDir::recover).await.expect("s1 is stopped");
+    servers.restart(1, |_| {}).await;
+    assert_eq!(write().await, restored + 70 + 1);
 }
