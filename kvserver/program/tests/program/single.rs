@@ -17,6 +17,7 @@ fn a_single_server_starts_logs_and_stops() {
     let cluster = Cluster::new(1);
     server_waits_for_an_unresolvable_host_name(&cluster);
     single_server_persists_its_data(&cluster);
+    server_under_nohup_survives_a_hangup(&cluster);
     journal_lines_start_with_their_priority(&cluster);
     json_log_lines_are_valid(&cluster);
     log_directory_keeps_a_limited_number_of_days(&cluster);
@@ -70,6 +71,16 @@ fn single_server_persists_its_data(cluster: &Cluster) {
     server.stop();
     let (mut server, http_port) = start(cluster);
     assert_eq!(http(http_port, "GET", "/kv/greeting?raw", ""), Some((200, "hello".to_owned())));
+    server.stop();
+}
+
+fn server_under_nohup_survives_a_hangup(cluster: &Cluster) {
+    let mut command = labrpc::process::command("nohup");
+    command.arg(testkit::built_program("kvserver")).args(SINGLE_SERVER);
+    let mut server = Program::start(command.current_dir(cluster.folder()));
+    let http_port = parse_port(&server.wait_for_line("s1 is listening on"));
+    server.signal(Signal::SIGHUP);
+    wait_for("a write succeeds", || http_ok(http_port, "PUT", "/kv/greeting", "hello"));
     server.stop();
 }
 
