@@ -17,6 +17,7 @@ mod endurance;
 mod growth;
 mod grpc;
 mod idle_clients;
+mod locks;
 mod measurements;
 mod processes;
 mod proto;
@@ -132,6 +133,8 @@ enum Task {
     Range,
     /// Receive an event for each put of one key.
     Watch,
+    /// Hand a lock over to the next waiting client.
+    Lock,
 }
 
 /// A combination of parameters to compare.
@@ -294,7 +297,8 @@ fn measure<S: Side>(
                 }));
             }
         }
-        let other_tasks = [(Task::Transaction, 64), (Task::Range, 16), (Task::Watch, 1_000)];
+        let other_tasks =
+            [(Task::Transaction, 64), (Task::Range, 16), (Task::Watch, 1_000), (Task::Lock, 200)];
         cases.extend(other_tasks.map(|(task, clients)| BenchCase {
             protocol: Protocol::Etcd,
             task,

@@ -159,6 +159,7 @@ pub(crate) fn name(case: &BenchCase) -> String {
     };
     match task {
         Task::Watch => return format!("events to {clients} watchers"),
+        Task::Lock => "handovers of a lock",
         Task::Put => "puts",
         Task::Get => "gets",
         Task::Transaction => "transactions",

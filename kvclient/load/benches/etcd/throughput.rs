@@ -1,6 +1,7 @@
 //! Measures the throughput and latency of one operation.
 
 use crate::grpc::{Etcd, RequestStyle};
+use crate::locks::contended_lock;
 use crate::processes::Servers;
 use crate::speed::Speed;
 use crate::watchers::watchers;
@@ -25,6 +26,9 @@ pub(crate) fn etcd_speed(
         Task::Watch => {
             let measurement = labrpc::real::run(watchers(store, servers, case.clients, time));
             return measurement?;
+        }
+        Task::Lock => {
+            return labrpc::real::run(contended_lock(store, servers, case.clients, time))?;
         }
         Task::Transaction => RequestStyle::Transaction,
         Task::Range => {

@@ -84,17 +84,6 @@ pub(crate) async fn watchers(
         response.map_err(|_| anyhow!("{} events are missing", expected - received.events.get()))?;
         latencies.push(start.elapsed().as_secs_f64() * 1e3);
     }
-    let per_second = (latencies.len() * watchers) as f64 / start.elapsed().as_secs_f64();
     let cpu_seconds = servers.cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
-    let server_cpu_us =
-        cpu_seconds.map(|cpu_seconds| cpu_seconds * 1e6 / (latencies.len() * watchers) as f64);
-    latencies.sort_by(f64::total_cmp);
-    let percentile = |share: usize| latencies[(latencies.len() - 1) * share / 100];
-    Ok(Speed {
-        per_second,
-        p50_ms: percentile(50),
-        p99_ms: percentile(99),
-        failed: 0,
-        servers_us: server_cpu_us,
-    })
+    Ok(Speed::new(latencies.len() * watchers, start.elapsed(), cpu_seconds, latencies))
 }
