@@ -134,6 +134,8 @@ pub(crate) struct Machine {
     /// Whether the judge sees the server from its next start. Raft's rules assume that disks are
     /// never replaced.
     pub(crate) is_judged: Cell<bool>,
+    /// Receives the records of a server that is not judged.
+    pub(crate) sink: RefCell<Rc<dyn Sink>>,
     pub(crate) phase: RefCell<Phase>,
     pub(crate) metrics: RefCell<Arc<Metrics>>,
     stop: RefCell<Rc<Notify>>,
@@ -163,6 +165,7 @@ impl World {
             is_judged: Cell::new(settings.me == Server(number)),
             settings: RefCell::new(settings),
             disk: RefCell::new(self.new_disk()),
+            sink: RefCell::new(Rc::new(Discard)),
             phase: RefCell::new(Phase::Stopped),
             metrics: RefCell::default(),
             stop: RefCell::default(),
@@ -283,8 +286,9 @@ impl Machine {
 
     fn boot(self: &Rc<Self>, mut process: Process) {
         let (host, dir, is_exiting) = self.power_on();
-        let null_recorder = || Recorder::new(Rc::new(Discard), self.settings.borrow().me.into(), 1);
-        let recorder = if self.is_judged.get() { host.recorder().clone() } else { null_recorder() };
+        let own_recorder =
+            || Recorder::new(self.sink.borrow().clone(), self.settings.borrow().me.into(), 1);
+        let recorder = if self.is_judged.get() { host.recorder().clone() } else { own_recorder() };
         let machine = self.clone();
         host.spawn(Box::pin(async move {
             let result = machine.serve(&mut process, &dir, recorder).await;

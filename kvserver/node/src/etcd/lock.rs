@@ -7,6 +7,8 @@
 //! Invariant: a client is told that it holds the lock only if its key was the oldest at a revision
 //! confirmed by a majority. A key is deleted along with its lease, so a holder that disappears
 //! loses the lock.
+//!
+//! Each waiter watches only the key just before its own, so a handover wakes one of them.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair_message;
@@ -21,9 +23,10 @@ use crate::etcd::status::{Code, Status};
 use crate::replication::Watcher;
 use bytes::Bytes;
 use kv_cluster::protocol::{Consistency, NodeError};
+use kv_store::auth::Caller;
 use kv_store::{
-    Answer, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put, Read,
-    Relation, Requirement, Revision, Txn,
+    Answer, Command, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put,
+    Read, Relation, Requirement, Revision, Txn,
 };
 
 /// The TTL of the lease that the server grants when the caller does not supply one.
@@ -67,124 +70,175 @@ fn delete(key: &Bytes) -> Operation {
     Operation::Delete(Delete { keys: Keys::One(key.into()), previous: false })
 }
 
-/// A position in the queue for a lock. Dropping it while waiting deletes the key.
-struct QueuePosition {
-    ctx: ServerContext,
-    key: Bytes,
-    created: Revision,
-    lease: LeaseId,
-    /// Whether this call created the key and has not yet acquired the lock.
-    delete_on_drop: bool,
+/// Returns the operation that deletes a key, unless it has been created again since.
+fn delete_if_created(key: &Bytes, created: Revision) -> Operation {
+    let compare = vec![compare_create_revision(key, created)];
+    Operation::Txn(Txn { compare, success: vec![delete(key)], failure: vec![] })
 }
 
-impl QueuePosition {
-    /// Returns the operation that gives up this position.
-    fn delete_operation(&self) -> Operation {
-        let compare = vec![compare_create_revision(&self.key, self.created)];
-        Operation::Txn(Txn { compare, success: vec![delete(&self.key)], failure: vec![] })
+/// Returns the read of the oldest key under a name, which is the holder's.
+fn oldest_key(name: &[u8]) -> Read {
+    let is_descending = false;
+    Read {
+        order: Some((Field::Created, is_descending)),
+        limit: Some(1),
+        ..Read::of(queue_keys(name))
     }
 }
 
-impl Drop for QueuePosition {
+/// Returns the read of the key just before a position.
+fn previous_key(position: &LeaderKey) -> Read {
+    let is_descending = true;
+    let order = Some((Field::Created, is_descending));
+    Read { order, created: (None, Some(position.rev - 1)), ..oldest_key(&position.name) }
+}
+
+/// The front of a queue at one revision.
+struct Front {
+    revision: Revision,
+    holder: Option<Pair>,
+}
+
+/// Where a call stands in its queue.
+enum Standing {
+    /// It waits for the holder with this key.
+    Behind(kv_store::Bytes),
+    Holder,
+    /// Its key has been deleted, or is about to be.
+    Gone,
+}
+
+impl Standing {
+    fn of(position: &LeaderKey, holder: Option<Pair>) -> Standing {
+        match holder {
+            // A newer key can be at the front only if this position's key has been deleted.
+            Some(holder) if holder.created > position.rev => Standing::Gone,
+            Some(holder) if *holder.key == *position.key => Standing::Holder,
+            Some(holder) => Standing::Behind(holder.key),
+            None => Standing::Gone,
+        }
+    }
+}
+
+/// A call in a queue. Dropping it while it waits deletes its key, even if an earlier attempt has
+/// created that. Otherwise its client would later hold the lock without knowing.
+struct Candidate {
+    ctx: ServerContext,
+    position: LeaderKey,
+    /// The value that the key had when the call joined the queue.
+    value: kv_store::Bytes,
+    standing: Standing,
+    /// The revision at which `standing` was determined.
+    revision: Revision,
+}
+
+impl Candidate {
+    /// Waits until the call reaches the front of the queue.
+    async fn wait_for_front(&mut self) -> Result<(), Status> {
+        loop {
+            let holder_key = match &self.standing {
+                Standing::Behind(holder_key) => holder_key.clone(),
+                Standing::Holder => return Ok(()),
+                Standing::Gone => return Err(expired_error()),
+            };
+
+            // There is no previous key if it has just been deleted, or if one transaction has
+            // created both the holder's and this one. Then the holder's key shows the change.
+            let previous = self.ctx.read_keys(previous_key(&self.position), Consistency::Strong);
+            let key = first_pair(previous.await?).map_or(holder_key, |previous| previous.key);
+            tokio::select! {
+                changed = self.ctx.wait_for_change(Keys::One(key), self.revision) => changed?,
+                () = self.ctx.wait_for_shutdown() => {
+                    // Leave the queue now, and not in the background: the key must be gone before
+                    // the client joins the queue again through another server.
+                    self.leave().await?;
+                    return Err(NodeError::Stopping.into());
+                }
+            }
+
+            // The filter saves sorting the keys behind this one.
+            let created = (None, Some(self.position.rev));
+            let front = self.ctx.read_front(Read { created, ..oldest_key(&self.position.name) });
+            let Front { revision, holder } = front.await?;
+            self.standing = Standing::of(&self.position, holder);
+            self.revision = revision;
+        }
+    }
+
+    /// Deletes the key. That uses the server's rights, because the caller may have lost its own.
+    fn leave(&mut self) -> impl Future<Output = Result<Answer, Status>> + use<> {
+        self.standing = Standing::Gone;
+        let router = self.ctx.session.node.router.clone();
+        let removal = Command::Do(delete_if_created(&self.position.key, self.position.rev));
+        async move { Ok(router.execute_as(&Caller::Server, removal).await??) }
+    }
+}
+
+impl Drop for Candidate {
     fn drop(&mut self) {
-        if self.delete_on_drop {
-            let ctx = self.ctx.clone();
-            let removal = self.delete_operation();
-            tokio::task::spawn_local(async move {
-                // If there is no leader, the key will be deleted when the lease expires.
-                let _ = ctx.execute_operation(removal).await;
-            });
+        if let Standing::Behind(_) = self.standing {
+            // If there is no leader, the key will be deleted when the lease expires.
+            tokio::task::spawn_local(self.leave());
         }
     }
 }
 
 impl ServerContext {
-    /// Reads the oldest key under a name, which is the holder's. Also returns the read's revision.
-    async fn read_holder(&self, name: &[u8]) -> Result<(Revision, Option<Pair>), Status> {
-        let is_descending = false;
-        let order = Some((Field::Created, is_descending));
-        let read = Read { order, limit: Some(1), ..Read::of(queue_keys(name)) };
+    async fn read_front(&self, read: Read) -> Result<Front, Status> {
         let answer = self.read_keys(read, Consistency::Strong).await?;
-        Ok((answer.revision, first_pair(answer)))
+        Ok(Front { revision: answer.revision, holder: first_pair(answer) })
     }
 
-    /// Adds this lease to the queue under a name, or returns its existing position.
+    /// Waits until one of these keys may have changed after a revision.
+    async fn wait_for_change(&self, keys: Keys, after: Revision) -> Result<(), Status> {
+        let caller = self.authorize(Requirement::Login).await?;
+        // The result does not matter, because the next read shows the current state.
+        let _ = Watcher::new(keys, after + 1).for_caller(caller).events(self.replica()?).await;
+        Ok(())
+    }
+
+    /// Adds this lease to the queue under a name, or takes over its existing position.
     async fn enqueue(
         &self,
-        name: &[u8],
+        name: &Bytes,
         mut lease: LeaseId,
         value: &Bytes,
-    ) -> Result<QueuePosition, Status> {
+    ) -> Result<Candidate, Status> {
         if lease == NO_LEASE {
             (lease, _) = self.create_lease(NO_LEASE, LEASE_SECONDS).await?;
         }
         let suffix = format!("/{}", kv_cluster::json::format_lease_id(lease));
-        let key = Bytes::from([name, suffix.as_bytes()].concat());
+        let key = Bytes::from([&name[..], suffix.as_bytes()].concat());
 
-        // Create the key, or read it if it exists. A missing key has the create revision 0.
+        // Create the key if it is missing, which means that its create revision is 0. In any case,
+        // read it and the holder's.
         let put = Put {
             key: (&key).into(),
             value: Some(value.into()),
             lease: Some(lease),
             previous: false,
         };
+        let reads = [Read::of(Keys::One((&key).into())), oldest_key(name)].map(Operation::Read);
         let txn = Txn {
             compare: vec![compare_create_revision(&key, 0)],
-            success: vec![Operation::Put(put)],
-            failure: vec![Operation::Read(Read::of(Keys::One((&key).into())))],
+            success: [Operation::Put(put)].into_iter().chain(reads.clone()).collect(),
+            failure: reads.into(),
         };
 
-        let answer = self.execute_operation(Operation::Txn(txn)).await?;
-        let revision = answer.revision;
-        let Done::Txn(is_new, answers) = answer.done else { return Err(expired_error()) };
-        let existing = answers.into_iter().next().and_then(first_pair);
-        let created = if is_new { revision } else { existing.ok_or_else(expired_error)?.created };
-        Ok(QueuePosition { ctx: self.clone(), key, created, lease, delete_on_drop: is_new })
-    }
-
-    /// Waits until this position reaches the front of the queue.
-    async fn wait_for_front(
-        &self,
-        name: &[u8],
-        position: &mut QueuePosition,
-    ) -> Result<(), Status> {
-        loop {
-            let (revision, holder) = self.read_holder(name).await?;
-            // A newer key can be at the front only if this position's key has been deleted.
-            let holder = match holder {
-                Some(holder) if holder.created <= position.created => holder,
-                _ => return Err(expired_error()),
-            };
-            if *holder.key == *position.key {
-                let is_same_position = holder.created == position.created;
-                return if is_same_position { Ok(()) } else { Err(expired_error()) };
-            }
-
-            // Wait until the holder's key changes.
-            let caller = self.authorize(Requirement::Login).await?;
-            let mut watcher = Watcher::new(Keys::One(holder.key), revision + 1).for_caller(caller);
-            let replica = self.replica()?;
-            tokio::select! {
-                // The result does not matter, because the next read shows the current holder.
-                _ = watcher.events(replica) => {}
-                () = self.wait_for_shutdown() => {
-                    // Leave the queue now, and not in the background: the key must be gone before
-                    // the client joins the queue again through another server.
-                    if position.delete_on_drop {
-                        position.delete_on_drop = false;
-                        self.execute_operation(position.delete_operation()).await?;
-                    }
-                    return Err(NodeError::Stopping.into());
-                }
-            }
-        }
+        let Answer { revision, done } = self.execute_operation(Operation::Txn(txn)).await?;
+        let Done::Txn(_, mut answers) = done else { return Err(expired_error()) };
+        let holder = answers.pop().and_then(first_pair);
+        let own = answers.pop().and_then(first_pair).ok_or_else(expired_error)?;
+        let position = LeaderKey { name: name.clone(), key, rev: own.created, lease };
+        let standing = Standing::of(&position, holder);
+        Ok(Candidate { ctx: self.clone(), position, value: own.value, standing, revision })
     }
 
     pub(crate) async fn lock(&self, lock: &LockRequest) -> Result<LockResponse, Status> {
-        let mut position = self.enqueue(&lock.name, lock.lease, &Bytes::new()).await?;
-        self.wait_for_front(&lock.name, &mut position).await?;
-        position.delete_on_drop = false;
-        Ok(LockResponse { header: self.current_header(), key: position.key.clone() })
+        let mut candidate = self.enqueue(&lock.name, lock.lease, &Bytes::new()).await?;
+        candidate.wait_for_front().await?;
+        let key = candidate.position.key.clone();
+        Ok(LockResponse { header: self.header(candidate.revision), key })
     }
 
     pub(crate) async fn unlock(&self, request: &UnlockRequest) -> Result<UnlockResponse, Status> {
@@ -197,24 +251,18 @@ impl ServerContext {
         &self,
         campaign: &CampaignRequest,
     ) -> Result<CampaignResponse, Status> {
-        let CampaignRequest { name, lease, value } = campaign.clone();
-        let mut position = self.enqueue(&name, lease, &value).await?;
-        let leader = LeaderKey {
-            name,
-            key: position.key.clone(),
-            rev: position.created,
-            lease: position.lease,
-        };
+        let CampaignRequest { name, lease, value } = campaign;
+        let mut candidate = self.enqueue(name, *lease, value).await?;
+        // Like etcd, report the revision at which the call has joined the queue.
+        let header = self.header(candidate.revision);
 
-        // `enqueue` stores the value only in a key that it creates, so update an existing one.
-        let is_new_key = position.delete_on_drop;
-        if !is_new_key {
-            self.update_candidate(&leader, &value).await?;
+        // An earlier attempt may have stored another value.
+        if *candidate.value != **value {
+            self.update_candidate(&candidate.position, value).await?;
         }
 
-        self.wait_for_front(&leader.name, &mut position).await?;
-        position.delete_on_drop = false;
-        Ok(CampaignResponse { header: self.current_header(), leader: Some(leader) })
+        candidate.wait_for_front().await?;
+        Ok(CampaignResponse { header, leader: Some(candidate.position.clone()) })
     }
 
     /// Updates the value of a candidate's key. Returns the revision.
@@ -250,15 +298,13 @@ impl ServerContext {
     /// Gives up the leadership of an election, unless it has already been lost.
     pub(crate) async fn resign(&self, request: &ResignRequest) -> Result<ResignResponse, Status> {
         let leader = request.leader.as_ref().ok_or_else(missing_leader_key_error)?;
-        let compare = vec![compare_create_revision(&leader.key, leader.rev)];
-        let txn = Txn { compare, success: vec![delete(&leader.key)], failure: vec![] };
-        let answer = self.execute_operation(Operation::Txn(txn)).await?;
+        let answer = self.execute_operation(delete_if_created(&leader.key, leader.rev)).await?;
         Ok(ResignResponse { header: self.header(answer.revision) })
     }
 
     pub(crate) async fn leader(&self, election: &LeaderRequest) -> Result<LeaderResponse, Status> {
-        let (revision, leader) = self.read_holder(&election.name).await?;
-        let kv = leader.map(pair_message).ok_or_else(no_leader_error)?;
+        let Front { revision, holder } = self.read_front(oldest_key(&election.name)).await?;
+        let kv = holder.map(pair_message).ok_or_else(no_leader_error)?;
         Ok(LeaderResponse { header: self.header(revision), kv: Some(kv) })
     }
 
@@ -271,8 +317,13 @@ impl ServerContext {
         let LeaderRequest { name } = requests.single_message().await?;
         let mut last_sent: Option<KeyValue> = None;
         loop {
-            let (revision, leader) = self.read_holder(&name).await?;
-            let leader = leader.map(pair_message);
+            let Front { revision, holder } = self.read_front(oldest_key(&name)).await?;
+            // While there is a leader, the other candidates do not matter.
+            let keys = match &holder {
+                Some(holder) => Keys::One(holder.key.clone()),
+                None => queue_keys(&name),
+            };
+            let leader = holder.map(pair_message);
             if leader.is_some() && leader != last_sent {
                 responses
                     .send(LeaderResponse { header: self.header(revision), kv: leader.clone() })
@@ -280,12 +331,8 @@ impl ServerContext {
                 last_sent = leader;
             }
 
-            let caller = self.authorize(Requirement::Login).await?;
-            let mut watcher = Watcher::new(queue_keys(&name), revision + 1).for_caller(caller);
-            let replica = self.replica()?;
             tokio::select! {
-                // The result does not matter, because the next read shows the current leader.
-                _ = watcher.events(replica) => {}
+                changed = self.wait_for_change(keys, revision) => changed?,
                 () = responses.disconnected() => return Ok(()),
             }
         }

@@ -5,6 +5,7 @@
 //! `kvserver/tests/etcd/install-etcd` installs the right version.
 
 mod leases;
+mod locks;
 mod watches;
 
 use super::random;

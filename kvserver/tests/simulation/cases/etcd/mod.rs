@@ -3,6 +3,7 @@
 mod calls;
 mod documented;
 mod grpc;
+mod locks;
 mod logins;
 mod maintenance;
 mod operations;
@@ -39,6 +40,7 @@ pub(super) fn cases() -> Vec<Scenario> {
         calls::CASES,
         documented::CASES,
         grpc::CASES,
+        locks::CASES,
         logins::CASES,
         maintenance::CASES,
         operations::CASES,

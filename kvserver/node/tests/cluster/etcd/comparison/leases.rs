@@ -12,7 +12,7 @@ const TTL: Duration = Duration::from_secs(2);
 
 impl ServerPair {
     /// Replaces a lease with a new one that has the same ID.
-    async fn replace_lease(&mut self, id: i64, ttl: Duration) {
+    pub(super) async fn replace_lease(&mut self, id: i64, ttl: Duration) {
         self.rotate();
         self.compare_grpc::<LeaseRevokeResponse>(
             "etcdserverpb.Lease/LeaseRevoke",

@@ -1,0 +1,109 @@
+//! The queues of locks and elections.
+
+use crate::cases::Servers;
+use kv_node::etcd::messages::*;
+use kv_testing::etcd::{Client, Stream};
+use labrpc::Sink;
+use labrpc::schema::{Event, Record};
+use scenario::Scenario;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+pub(super) const CASES: &[Scenario] = &[
+    case!(1, a_handover_wakes_only_the_next_waiter),
+    case!(1, an_abandoned_retry_leaves_the_queue_unless_it_holds_the_lock),
+];
+
+const METHODS: [&str; 2] = ["v3lockpb.Lock/Lock", "v3electionpb.Election/Campaign"];
+/// Enough for the server to finish whatever it can.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Joins the queue that is named after the method. Both methods accept this message.
+async fn join(client: &Client, method: &'static str, lease: i64) -> Stream {
+    let mut call = client.open(method).await;
+    call.send_message(&LockRequest { name: method.into(), lease });
+    sleep(PAUSE).await;
+    call
+}
+
+async fn queued_leases(client: &Client, method: &str) -> Vec<i64> {
+    let key = format!("{method}/").into();
+    let range = RangeRequest { key, range_end: format!("{method}0").into(), ..Default::default() };
+    let response = client.call::<RangeResponse>("etcdserverpb.KV/Range", &range).await;
+    response.expect("there is a leader").kvs.iter().map(|pair| pair.lease).collect()
+}
+
+/// Counts the reads in a trace. A waiter that wakes up reads the queue.
+struct ReadCounter(Rc<Cell<usize>>);
+
+impl Sink for ReadCounter {
+    fn keeps(&self) -> bool {
+        true
+    }
+
+    fn now_ns(&self) -> u64 {
+        0
+    }
+
+    fn take(&self, record: Record) {
+        if let Event::GetRecvd { .. } = record.event {
+            self.0.set(self.0.get() + 1);
+        }
+    }
+}
+
+async fn a_handover_wakes_only_the_next_waiter(servers: &Servers) {
+    let read_count = Rc::new(Cell::new(0));
+    servers.disable_judge();
+    servers.machine(1).sink.replace(Rc::new(ReadCounter(read_count.clone())));
+    servers.start_all(|settings| settings.trace = Some("traces".into())).await;
+    let client = servers.etcd(1).await;
+    for lease in 1..=9 {
+        super::grant_lease(&client, lease).await;
+    }
+
+    for method in METHODS {
+        let mut calls = Vec::new();
+        for lease in 1..=9 {
+            calls.push(join(&client, method, lease).await);
+        }
+        read_count.set(0);
+        let unlock = UnlockRequest { key: format!("{method}/1").into() };
+        client.call::<UnlockResponse>("v3lockpb.Lock/Unlock", &unlock).await.expect("it is held");
+        calls[1].next::<LockResponse>().await.expect("the second waiter is next");
+        sleep(PAUSE).await;
+        assert_eq!(read_count.get(), 1, "{method}");
+
+        // A change at the end of the queue wakes no observer.
+        let mut observer = client.open("v3electionpb.Election/Observe").await;
+        observer.send_message(&LeaderRequest { name: method.into() });
+        observer.next::<LeaderResponse>().await.expect("there is a holder");
+        read_count.set(0);
+        calls.pop().expect("there are waiters").cancel();
+        sleep(PAUSE).await;
+        assert_eq!(read_count.get(), 0, "{method}");
+    }
+}
+
+async fn an_abandoned_retry_leaves_the_queue_unless_it_holds_the_lock(servers: &Servers) {
+    servers.start().await;
+    for lease in [1, 2] {
+        super::grant_lease(&servers.etcd(1).await, lease).await;
+    }
+    for method in METHODS {
+        let client = servers.etcd(1).await;
+        let _calls = [join(&client, method, 1).await, join(&client, method, 2).await];
+        servers.machine(1).kill();
+        servers.start().await;
+
+        let client = servers.etcd(1).await;
+        assert_eq!(queued_leases(&client, method).await, [1, 2]);
+        for lease in [1, 2] {
+            join(&client, method, lease).await.cancel();
+        }
+        sleep(PAUSE).await;
+        assert_eq!(queued_leases(&client, method).await, [1], "{method}");
+    }
+}
