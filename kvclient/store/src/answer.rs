@@ -39,6 +39,19 @@ pub struct Answer {
     pub done: Done,
 }
 
+impl Answer {
+    /// Returns the memory of the lists of pairs, which share their keys and values with the store.
+    pub fn pair_bytes(&self) -> usize {
+        match &self.done {
+            Done::Read(ReadResult { pairs, .. }) | Done::Delete(_, pairs) => {
+                size_of_val(&pairs[..])
+            }
+            Done::Txn(_, answers) => answers.iter().map(Answer::pair_bytes).sum(),
+            Done::Put(_) | Done::Settled => 0,
+        }
+    }
+}
+
 /// The result of a command or an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Done {

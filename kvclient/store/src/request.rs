@@ -52,6 +52,15 @@ impl Read {
             only_count: false,
         }
     }
+
+    /// Returns the highest number of pairs that the result can have, whatever the store contains.
+    pub(crate) fn max_pairs(&self) -> u64 {
+        if self.only_count { 0 } else { max_keys(&self.keys).min(self.limit.unwrap_or(u64::MAX)) }
+    }
+}
+
+fn max_keys(keys: &Keys) -> u64 {
+    if let Keys::One(_) = keys { 1 } else { u64::MAX }
 }
 
 /// A field by which pairs can be sorted.
@@ -174,10 +183,8 @@ impl Operation {
 
     /// Returns the highest number of pairs that the result can have, whatever the store contains.
     pub fn max_pairs(&self) -> u64 {
-        let max_keys = |keys: &Keys| if let Keys::One(_) = keys { 1 } else { u64::MAX };
         match self {
-            Operation::Read(read) if read.only_count => 0,
-            Operation::Read(read) => max_keys(&read.keys).min(read.limit.unwrap_or(u64::MAX)),
+            Operation::Read(read) => read.max_pairs(),
             Operation::Put(put) if put.previous => 1,
             Operation::Delete(delete) if delete.previous => max_keys(&delete.keys),
             Operation::Put(_) | Operation::Delete(_) => 0,

@@ -9,12 +9,14 @@ use futures::{Stream, StreamExt};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
 
 /// The approximate size of the parts in which a response is sent.
 const CHUNK_BYTES: usize = 64 << 10;
 /// Results that take more memory than this are large.
-const SMALL_RESULT_BYTES: usize = 256 << 10;
+pub(crate) const SMALL_RESULT_BYTES: usize = 256 << 10;
+/// How many pairs the writes without a reservation may add to each other's results.
+const MAX_GROWTH: usize = 1_024;
 /// The memory for large results, unless an eighth of the quota is less.
 const MAX_MEMORY_BYTES: usize = 64 << 20;
 const MIN_MEMORY_BYTES: usize = 4 << 20;
@@ -31,6 +33,8 @@ pub(crate) struct ResultMemory {
     available: Arc<Semaphore>,
     /// A single result never counts as more than this, so two always fit.
     max_reservation: usize,
+    /// What is left of [`MAX_GROWTH`].
+    growth: Arc<Semaphore>,
 }
 
 /// The memory reserved for one result, released when this is dropped.
@@ -44,7 +48,16 @@ impl ResultMemory {
     pub(crate) fn new(quota: usize) -> ResultMemory {
         let bytes = if quota == 0 { MAX_MEMORY_BYTES } else { quota / 8 };
         let bytes = bytes.clamp(MIN_MEMORY_BYTES, MAX_MEMORY_BYTES);
-        ResultMemory { available: Arc::new(Semaphore::new(bytes)), max_reservation: bytes / 2 }
+        ResultMemory {
+            available: Arc::new(Semaphore::new(bytes)),
+            max_reservation: bytes / 2,
+            growth: Arc::new(Semaphore::new(MAX_GROWTH)),
+        }
+    }
+
+    /// Waits until a write without a reservation may add this many pairs to the results of others.
+    pub(crate) async fn limit_growth(&self, pairs: usize) -> Option<SemaphorePermit<'_>> {
+        self.growth.acquire_many(pairs.min(MAX_GROWTH) as u32).await.ok()
     }
 
     /// Waits for the memory for a result of this size.

@@ -5,7 +5,7 @@ use crate::answer::{ApiError, json};
 use crate::body::collect;
 use crate::large;
 use crate::query::Query;
-use crate::store::{execute, find, pair_bytes};
+use crate::store::{execute, find};
 use axum::extract::{Path, Request};
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
@@ -42,7 +42,7 @@ async fn find_lease(app: &App, name: &str, address: &str) -> Result<LeaseId, Api
 async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, ApiError> {
     Query::parse(uri, &[])?;
     let read = || find(app, Read::of(services::keys(name)), Consistency::Strong);
-    let (answer, reservation) = app.result_memory.read(read, pair_bytes).await?;
+    let (answer, reservation) = app.result_memory.read(read, kv_store::Answer::pair_bytes).await?;
 
     let before = format!(r#"{{"revision":{},"services":["#, answer.revision);
     let entries = into_pairs(answer).into_iter().filter_map(|pair| services::parse_key(&pair.key));

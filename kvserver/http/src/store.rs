@@ -4,7 +4,7 @@
 use crate::App;
 use crate::answer::{ApiError, json};
 use crate::body::collect_for_write;
-use crate::large::{Texts, list, to_json};
+use crate::large::{Reservation, SMALL_RESULT_BYTES, Texts, list, to_json};
 use crate::query::{DEFAULT_LIMIT, Query};
 use axum::extract::{Path, Request};
 use axum::http::{StatusCode, Uri};
@@ -12,7 +12,8 @@ use axum::response::Response;
 use kv_cluster::json;
 use kv_cluster::protocol::{Consistency, StoreResult};
 use kv_store::{
-    Answer, Command, CommandError, Done, Keys, LeaseId, Operation, Pair, Read, ReadResult,
+    Answer, Command, CommandError, Done, Footprint, Keys, LeaseId, Operation, Pair, Read,
+    ReadResult,
 };
 use labrpc::context;
 use serde::Deserialize;
@@ -56,26 +57,58 @@ pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError
     let txn = json::parse_transaction(text).map_err(ApiError::invalid)?;
     let operation = Operation::Txn(txn);
 
-    let run = || execute(&app, Command::Do(operation.clone()));
     let (answer, reservation) = if operation.only_reads() {
-        app.result_memory.read(run, pair_bytes).await?
+        let run = || execute(&app, Command::Do(operation.clone()));
+        app.result_memory.read(run, Answer::pair_bytes).await?
     } else {
-        // A write cannot be repeated, so it waits for the memory first.
-        let max_pairs = usize::try_from(operation.max_pairs()).unwrap_or(usize::MAX);
-        let reservation =
-            app.result_memory.reserve(max_pairs.saturating_mul(size_of::<Pair>())).await;
-        (run().await?, reservation)
+        write_with_results(&app, operation).await?
     };
     Ok(reservation.into_json_response(answer_texts(answer)))
 }
 
-/// Returns the memory of an answer's pairs, which share their keys and values with the store.
-pub(crate) fn pair_bytes(answer: &Answer) -> usize {
-    match &answer.done {
-        Done::Read(ReadResult { pairs, .. }) | Done::Delete(_, pairs) => size_of_val(&pairs[..]),
-        Done::Txn(_, answers) => answers.iter().map(pair_bytes).sum(),
-        Done::Put(_) | Done::Settled => 0,
+/// Executes a write. It cannot be repeated, so it first waits for the memory for its results,
+/// unless they are small.
+async fn write_with_results(
+    app: &App,
+    operation: Operation,
+) -> Result<(Answer, Reservation), ApiError> {
+    let memory = &app.result_memory;
+    let max_pairs = usize::try_from(operation.max_pairs()).unwrap_or(usize::MAX);
+    let max_bytes = max_pairs.saturating_mul(size_of::<Pair>());
+    if let Some(reservation) = memory.try_reserve(max_bytes) {
+        return Ok((execute(app, Command::Do(operation)).await?, reservation));
     }
+
+    // There is no memory for the worst case, so find out whether it is needed.
+    let footprint = Footprint::of(&operation);
+    let growth = memory.limit_growth(footprint.growth()).await;
+    if finds_few_pairs(app, footprint.reads).await {
+        let answer = execute(app, Command::Do(operation)).await?;
+        let reservation = memory.reserve(answer.pair_bytes()).await;
+        return Ok((answer, reservation));
+    }
+    drop(growth);
+
+    let reservation = memory.reserve(max_bytes).await;
+    Ok((execute(app, Command::Do(operation)).await?, reservation))
+}
+
+/// Whether the results of these reads are small together. If a read fails, that is not known.
+async fn finds_few_pairs(app: &App, reads: Vec<Read>) -> bool {
+    let mut pair_count = 0;
+    let mut consistency = Consistency::Strong;
+    for read in reads {
+        let limit = read.limit.unwrap_or(u64::MAX);
+        let answer = find(app, Read { only_count: true, ..read }, consistency).await;
+        let Ok(Answer { done: Done::Read(result), .. }) = answer else { return false };
+        pair_count += result.count.min(limit) as usize;
+        if pair_count > SMALL_RESULT_BYTES / size_of::<Pair>() {
+            return false;
+        }
+        // The first read has brought the server up to date.
+        consistency = Consistency::Stale;
+    }
+    true
 }
 
 /// Encodes an answer on demand, as [`json::answer`] would at once.
@@ -126,7 +159,7 @@ pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
     let limit = Some(query.limit.unwrap_or(DEFAULT_LIMIT).into());
     let read = Read { revision: query.revision, limit, ..Read::of(keys(&query)) };
     let run = || find(&app, read.clone(), query.consistency);
-    let (answer, reservation) = app.result_memory.read(run, pair_bytes).await?;
+    let (answer, reservation) = app.result_memory.read(run, Answer::pair_bytes).await?;
     Ok(reservation.into_json_response(answer_texts(answer)))
 }
 

@@ -6,6 +6,7 @@ mod openapi;
 mod reference;
 mod revisions;
 mod store;
+mod transactions;
 
 use kv_http::{HttpServer, ListenAddress, ServerOptions};
 use serde_json::{Value, json};

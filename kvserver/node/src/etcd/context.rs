@@ -16,7 +16,6 @@ use kv_store::auth::Caller;
 use kv_store::{Answer, Command, CommandError, Operation, Read, Requirement, Revision, Store};
 use labrpc::context;
 use raftlab_types::Server;
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::rc::Rc;
@@ -111,8 +110,6 @@ pub(crate) struct Shared {
     pub(crate) method_metrics: BTreeMap<&'static str, MethodMetrics>,
     /// Limits the number of snapshots and hashes in progress, which read the whole history.
     pub(crate) scan_permits: Semaphore,
-    /// The total size of the large requests that are being received.
-    pub(crate) upload_bytes: Rc<Cell<usize>>,
     pub(crate) is_stopping: watch::Sender<bool>,
 }
 

@@ -169,9 +169,9 @@ where
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
     let mut body = pin!(Limited::new(body, MAX_BODY_BYTES));
-    let max_length = hyper::body::Body::size_hint(&*body).upper();
-    let max_length = max_length.map_or(MAX_BODY_BYTES, |length| length as usize);
+    let declared_length = hyper::body::Body::size_hint(&*body).lower() as usize;
 
+    let mut admitted_length = SMALL_REQUEST_BYTES;
     let mut buffer = Vec::new();
     let mut upload = None;
     let mut is_refused = false;
@@ -185,9 +185,14 @@ where
         }
 
         buffer.put(chunk);
-        if buffer.len() > SMALL_REQUEST_BYTES && upload.is_none() {
-            upload = ctx.admit_upload(max_length);
-            if upload.is_none() {
+        if buffer.len() > admitted_length {
+            // A body without a declared length reserves its memory piece by piece.
+            admitted_length = declared_length.max(buffer.len());
+            drop(upload.take());
+            upload = ctx.admit_upload(admitted_length);
+            if upload.is_some() {
+                buffer.reserve_exact(admitted_length - buffer.len());
+            } else {
                 is_refused = true;
                 buffer = Vec::new();
             }
@@ -283,7 +288,10 @@ impl RequestStream for Messages {
     async fn single_message<M: Message + Default + DeserializeOwned>(
         &mut self,
     ) -> Result<M, Status> {
-        Ok(self.next().await?.unwrap_or_default())
+        let message = self.next().await?;
+        // Free the body, because the call may have to wait.
+        self.unread = Bytes::new();
+        Ok(message.unwrap_or_default())
     }
 }
 

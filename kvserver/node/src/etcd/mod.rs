@@ -80,7 +80,6 @@ impl EtcdServer {
             me,
             method_metrics: methods::metrics(&metrics.etcd),
             scan_permits: Semaphore::new(MAX_SCANS),
-            upload_bytes: Rc::default(),
             is_stopping: Sender::new(false),
         }))
     }

@@ -1,4 +1,5 @@
 //! Limits the memory of large requests that have not arrived in full, across all connections.
+//! They share it with the writes that wait in the queue, which they join next.
 //!
 //! Decision: a request that does not fit is read and refused. Rejected: making it wait, because
 //! its data would fill the HTTP/2 window that the admitted requests on its connection need.
@@ -6,6 +7,7 @@
 use crate::etcd::context::ServerContext;
 use crate::etcd::encoded::STALL_TIMEOUT;
 use crate::etcd::status::Status;
+use crate::requests::capacity::Capacity;
 use crate::requests::store_server::RequestSlot;
 use kv_cluster::protocol::NodeError;
 use tokio::time::timeout;
@@ -15,20 +17,18 @@ pub(super) const SMALL_REQUEST_BYTES: usize = 64 << 10;
 
 /// The memory that is reserved for one large request. Dropping it frees the reservation.
 pub(super) struct Upload<'a> {
-    ctx: &'a ServerContext,
+    capacity: &'a Capacity,
     _slot: RequestSlot,
 }
 
 impl ServerContext {
-    fn max_upload_bytes(&self) -> usize {
-        self.session.node.router.engine.capacity.queue_bytes as usize
-    }
-
     /// Reserves memory for a request of `length` bytes. Returns `None` if other requests have used
     /// it up.
     pub(super) fn admit_upload(&self, length: usize) -> Option<Upload<'_>> {
-        let slot = RequestSlot::reserve(&self.upload_bytes, length, self.max_upload_bytes())?;
-        Some(Upload { ctx: self, _slot: slot })
+        let capacity = &self.session.node.router.engine.capacity;
+        let slot =
+            RequestSlot::reserve(&capacity.waiting_bytes, length, capacity.max_waiting_bytes())?;
+        Some(Upload { capacity, _slot: slot })
     }
 }
 
@@ -39,12 +39,12 @@ pub(super) async fn receive<T>(
     data: impl Future<Output = T>,
 ) -> Result<T, Status> {
     let mut data = std::pin::pin!(data);
-    let Some(Upload { ctx, .. }) = upload else { return Ok(data.await) };
+    let Some(Upload { capacity, .. }) = upload else { return Ok(data.await) };
     loop {
         if let Ok(data) = Box::pin(timeout(STALL_TIMEOUT, &mut data)).await {
             return Ok(data);
         }
-        if ctx.upload_bytes.get() >= ctx.max_upload_bytes() {
+        if capacity.waiting_bytes.get() >= capacity.max_waiting_bytes() {
             return Err(NodeError::Busy.into());
         }
     }

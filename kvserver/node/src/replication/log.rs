@@ -3,6 +3,7 @@
 use crate::replication::entry::decode_entry;
 use crate::replication::{ExecutedRequests, RequestId};
 use raft::core::{Index, Snap, Term};
+use std::rc::Rc;
 
 /// A replicated state machine. It must be deterministic: its state may depend only on the executed
 /// commands.
@@ -50,6 +51,10 @@ pub struct LogEntry<'a> {
     pub bytes: &'a [u8],
 }
 
+/// Takes the place of [`Machine::execute`] on the server that has accepted a request. It must change
+/// the machine in the same way, and may differ only in the response.
+pub(crate) type Executor<M> = Rc<dyn Fn(&mut M, LogEntry<'_>, &[u8]) -> <M as Machine>::Answer>;
+
 /// How an entry was handled.
 pub(crate) enum Execution<A> {
     /// It was executed, with this response.
@@ -65,14 +70,15 @@ pub(crate) enum Execution<A> {
 impl<M: Machine> Log<M> {
     /// Executes an entry that no client of this process is waiting for.
     pub fn replay(&mut self, entry: LogEntry<'_>) {
-        self.execute(entry, |_| false);
+        self.execute(entry, |_, _, _| None);
     }
 
     /// Executes an entry unless it is a duplicate. Returns `None` if the entry contains no request.
+    /// `execute_if_awaited` executes the command if a client waits for its response.
     pub(crate) fn execute(
         &mut self,
         entry: LogEntry<'_>,
-        is_awaited: impl FnOnce(&RequestId) -> bool,
+        execute_if_awaited: impl FnOnce(&mut M, &RequestId, &[u8]) -> Option<M::Answer>,
     ) -> Option<(RequestId, Execution<M::Answer>)> {
         self.applied = (entry.index, entry.term);
         let Some((id, command)) = decode_entry(entry.bytes) else {
@@ -81,8 +87,8 @@ impl<M: Machine> Log<M> {
         };
 
         if self.executed.record_if_new(&id) {
-            if is_awaited(&id) {
-                return Some((id, Execution::Executed(self.machine.execute(entry, command))));
+            if let Some(answer) = execute_if_awaited(&mut self.machine, &id, command) {
+                return Some((id, Execution::Executed(answer)));
             }
             self.machine.apply(entry, command);
             return Some((id, Execution::Applied));

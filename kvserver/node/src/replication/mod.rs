@@ -28,6 +28,7 @@ pub use entry::is_replica_entry;
 pub use error::RequestError;
 pub use executed_requests::{ExecutedRequests, RequestId};
 pub use leases::{Leases, StoreEnd, StoreRpc, StoreRpcRequest, StoreRpcResponse};
+pub(crate) use log::Executor;
 pub use log::{Log, LogEntry, Machine};
 pub use migration::{lab_request, migration_entry, read_migration_entry};
 pub use replica::Replica;

@@ -105,11 +105,16 @@ impl Pacer {
     ) {
         if is_large && permit.is_none() {
             *permit = self.collectors.acquire().await.ok();
-            while self.is_full() {
-                self.host.sleep_until(self.host.now() + MEMORY_POLL_INTERVAL).await;
-            }
+            self.wait_for_room().await;
         }
         self.next_turn().await;
+    }
+
+    /// Waits until the unsent results are below their limit.
+    pub(crate) async fn wait_for_room(&self) {
+        while self.is_full() {
+            self.host.sleep_until(self.host.now() + MEMORY_POLL_INTERVAL).await;
+        }
     }
 
     /// Counts a result of `count` items as unsent, until the returned guard is dropped. It counts

@@ -21,7 +21,7 @@ pub(crate) use trace::{TracedRequest, Tracer};
 
 use crate::replication::entry::EMPTY_ENTRY;
 use crate::replication::error::RequestError;
-use crate::replication::log::{Execution, Log, LogEntry, Machine};
+use crate::replication::log::{Execution, Executor, Log, LogEntry, Machine};
 use crate::replication::pacer::Pacer;
 use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcClient};
 use crate::replication::{ExecutedRequests, RequestId};
@@ -110,7 +110,7 @@ struct State<M: Machine> {
     /// The number of the last request that this server accepted.
     last_number: u64,
     /// The requests that this server has accepted but not answered.
-    waiters: BTreeMap<u64, proposals::Waiter<M::Answer>>,
+    waiters: BTreeMap<u64, proposals::Waiter<M>>,
 }
 
 /// Where the leader is.
@@ -157,9 +157,16 @@ impl<M: Machine> State<M> {
         // Only requests from this run of this server have a waiter here.
         let incarnation = self.incarnation;
         let is_from_this_run = |id: &RequestId| Server(id.server) == me && id.start == incarnation;
-        let is_awaited =
-            |id: &RequestId| is_from_this_run(id) && self.waiters.contains_key(&id.number);
-        let Some((id, execution)) = self.log.execute(entry, is_awaited) else { return };
+        let execute_if_awaited = |machine: &mut M, id: &RequestId, command: &[u8]| {
+            if !is_from_this_run(id) {
+                return None;
+            }
+            Some(match &self.waiters.get(&id.number)?.executor {
+                Some(execute) => execute(machine, entry, command),
+                None => machine.execute(entry, command),
+            })
+        };
+        let Some((id, execution)) = self.log.execute(entry, execute_if_awaited) else { return };
         if !is_from_this_run(&id) {
             return;
         }
@@ -377,8 +384,19 @@ impl<M: Machine> Replica<M> {
         accept_by: Duration,
         deadline: Duration,
     ) -> Result<M::Answer, RequestError> {
+        self.execute_with(command, None, accept_by, deadline).await
+    }
+
+    /// Like [`execute_until`](Self::execute_until). An `executor` builds the response.
+    pub(crate) async fn execute_with(
+        &self,
+        command: &[u8],
+        executor: Option<Executor<M>>,
+        accept_by: Duration,
+        deadline: Duration,
+    ) -> Result<M::Answer, RequestError> {
         loop {
-            match self.submit(command, accept_by.min(deadline), deadline).await {
+            match self.submit(command, executor.clone(), accept_by.min(deadline), deadline).await {
                 Outcome::Answer(answer) => return Ok(answer),
                 Outcome::Failed(error) => return Err(error),
                 Outcome::Outdated => {}

@@ -19,6 +19,7 @@ use raft::core::{Index, Server};
 use raft::storage::Store;
 use raft_wal::Wal;
 use std::cell::Cell;
+use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -37,8 +38,10 @@ pub(crate) struct Capacity {
     metrics: Arc<Metrics>,
     /// This server's memory quota in bytes; `u64::MAX` if it has none.
     quota: u64,
-    /// The limit for the waiting writes, and separately for the uncommitted entries.
+    /// The limit for the proposed writes, and separately for the uncommitted entries.
     pub(crate) queue_bytes: u64,
+    /// The size of the requests that are still arriving, or wait until they can be proposed.
+    pub(crate) waiting_bytes: Rc<Cell<usize>>,
     /// The limit for the pairs or events in one response, without their keys and values.
     pub(crate) max_result_bytes: usize,
     /// One permit per byte of the large watch responses that are held as JSON.
@@ -68,7 +71,8 @@ impl Capacity {
             wal,
             metrics,
             quota,
-            // A waiting write exists in several copies.
+            waiting_bytes: Rc::default(),
+            // A proposed write exists in several copies.
             queue_bytes: (quota / 8).clamp(4 << 20, 128 << 20),
             max_result_bytes,
             watch_lines: Semaphore::new(max_result_bytes.min(Semaphore::MAX_PERMITS)).into(),
@@ -127,6 +131,11 @@ impl Capacity {
     pub(crate) fn spare_bytes(&self, bytes: u64) -> u64 {
         let limit = self.quota.saturating_mul(2).saturating_add(self.queue_bytes);
         limit.saturating_sub(bytes)
+    }
+
+    /// Returns the limit for `waiting_bytes`. These requests have fewer copies than proposed ones.
+    pub(crate) fn max_waiting_bytes(&self) -> usize {
+        2 * self.queue_bytes as usize
     }
 
     /// Whether the log has grown faster than it is committed or covered by a snapshot.

@@ -57,13 +57,11 @@ impl Machine for NodeMachine {
     type Answer = EntryResult;
 
     fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> EntryResult {
-        self.select_service(entry.bytes);
-        self.execute_entry(entry, Entry::decode(command), self.max_result_bytes)
+        self.execute_within(entry, command, self.max_result_bytes)
     }
 
     fn apply(&mut self, entry: LogEntry<'_>, command: &[u8]) {
-        self.select_service(entry.bytes);
-        self.execute_entry(entry, Entry::decode(command), NO_RESULTS);
+        self.execute_within(entry, command, NO_RESULTS);
     }
 
     /// The replica calls this for duplicates, and for all entries without a request ID. The latter
@@ -107,6 +105,17 @@ impl Machine for NodeMachine {
 }
 
 impl NodeMachine {
+    /// Executes a command, and omits its results if they exceed `max_result_bytes`.
+    pub(super) fn execute_within(
+        &mut self,
+        entry: LogEntry<'_>,
+        command: &[u8],
+        max_result_bytes: usize,
+    ) -> EntryResult {
+        self.select_service(entry.bytes);
+        self.execute_entry(entry, Entry::decode(command), max_result_bytes)
+    }
+
     /// Determines the service to which an entry belongs. At the migration entry, the store replaces
     /// the lab service and converts its data.
     fn select_service(&mut self, entry_bytes: &[u8]) {

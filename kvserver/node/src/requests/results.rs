@@ -2,14 +2,65 @@
 //!
 //! Invariant: the limit affects only the response. An entry in the log is applied in full, however
 //! large its results are, and only the server that was asked builds them.
+//!
+//! A write with large results runs as one of the pacer's few collectors. Any other reserves the
+//! memory that it expects to need, so that many share a sync. Writes that are applied before it may
+//! enlarge its results beyond that; this is its *excess*.
 
 use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, STEP};
+use crate::replication::{EntryResult, Executor};
 use crate::requests::message_size::check_message_size;
+use crate::requests::node_machine::NodeMachine;
 use crate::requests::store_server::{LEADER_TIMEOUT, StoreServer, to_client_error};
 use bytesize::ByteSize;
 use kv_cluster::protocol::{NodeError, StoreResult};
-use kv_store::{Answer, Operation, Revision, Scan, Store};
-use tokio::sync::SemaphorePermit;
+use kv_store::{Answer, Footprint, Operation, Pair, Revision, Scan, Store};
+use std::cell::Cell;
+use std::rc::Rc;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// The memory for the small results of writes.
+pub(super) struct SmallResults {
+    /// One permit stands for one pair.
+    pairs: Semaphore,
+    /// The excess of all writes so far. It never decreases.
+    excess_bytes: Cell<u64>,
+}
+
+impl SmallResults {
+    pub(super) fn new(bytes: usize) -> SmallResults {
+        SmallResults {
+            pairs: Semaphore::new(bytes / size_of::<Pair>()),
+            excess_bytes: Cell::new(0),
+        }
+    }
+
+    /// Returns the executor for a write that has reserved memory. Its excess, together with that of
+    /// all writes that are applied while it waits, may be as large as one result.
+    fn executor(self: Rc<Self>, reserved_bytes: usize) -> Executor<NodeMachine> {
+        let excess_before = self.excess_bytes.get();
+        Rc::new(move |machine, entry, command| {
+            let used_bytes = self.excess_bytes.get() - excess_before;
+            let spare_bytes = (machine.max_result_bytes as u64).saturating_sub(used_bytes) as usize;
+            let limit = machine.max_result_bytes.min(reserved_bytes + spare_bytes);
+
+            let result = machine.execute_within(entry, command, limit);
+            if let EntryResult::Store(Ok(answer)) = &result {
+                let excess = answer.pair_bytes().saturating_sub(reserved_bytes);
+                self.excess_bytes.set(self.excess_bytes.get() + excess as u64);
+            }
+            result
+        })
+    }
+}
+
+/// The memory for the results of one write. Dropping it frees the memory.
+#[derive(Default)]
+pub(super) struct ResultMemory<'a> {
+    _permit: Option<SemaphorePermit<'a>>,
+    /// Set if the results may not take all the memory for a response.
+    pub(super) executor: Option<Executor<NodeMachine>>,
+}
 
 /// Returns the message for a watch that has reached a revision with too many events.
 pub(crate) fn too_many_events(revision: Revision) -> String {
@@ -76,18 +127,39 @@ impl StoreServer {
     pub(super) async fn reserve_results(
         &self,
         operation: &Operation,
-    ) -> Result<Option<SemaphorePermit<'_>>, NodeError> {
+    ) -> Result<ResultMemory<'_>, NodeError> {
         self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
 
         // Measure the results with a read-only version of the operation. If the operation is
         // invalid, the write itself reports that.
+        let mut measured_pairs = 0;
         if let Ok(answer) = self.scan(operation.dry_run(), None).await? {
             check_message_size(&answer)?;
+            measured_pairs = answer.pair_bytes() / size_of::<Pair>();
         }
 
-        let mut permit = None;
-        let is_large = true;
-        self.replica.pacer.next_turn_to_collect(is_large, &mut permit).await;
-        Ok(permit)
+        let pacer = &self.replica.pacer;
+        let pairs = self.expected_pairs(operation);
+        let bytes = pairs.saturating_mul(size_of::<Pair>());
+        let is_large = measured_pairs >= LARGE_RESULT || bytes > pacer.max_result_bytes() / 2;
+        if is_large {
+            let mut permit = None;
+            pacer.next_turn_to_collect(is_large, &mut permit).await;
+            return Ok(ResultMemory { _permit: permit, executor: None });
+        }
+
+        let permit = self.small_results.pairs.acquire_many(pairs as u32).await.ok();
+        pacer.wait_for_room().await;
+        let executor = Some(self.small_results.clone().executor(bytes));
+        Ok(ResultMemory { _permit: permit, executor })
+    }
+
+    /// Returns how many pairs a write should reserve. The requests in progress may add keys to its
+    /// ranges, so assume that they resemble it, and that every server has as many as this one.
+    fn expected_pairs(&self, operation: &Operation) -> usize {
+        let footprint = Footprint::of(operation);
+        let request_count = self.pending_count.get() * self.replica.raft().members().all().len();
+        let existing = self.with_store(|store| footprint.max_pairs_in(store, LARGE_RESULT));
+        existing.saturating_add(request_count.saturating_mul(footprint.growth()))
     }
 }

@@ -5,7 +5,8 @@
 //! - The same calls from clients without a session: `operate`.
 //!
 //! Writes go through the log. Reads wait until this server has caught up with the leader. A waiting
-//! request holds a *slot*; if none is free, the request is refused as busy.
+//! request holds a *slot*; if none is free, the request is refused as busy. A write also needs
+//! memory for its copies on the way through the log, for which it waits in a bounded queue.
 
 use crate::peers::connections::StoreConnections;
 use crate::replication::pacer::LARGE_RESULT;
@@ -16,6 +17,7 @@ use crate::replication::{
 use crate::requests::capacity::Capacity;
 use crate::requests::message_size::check_message_size;
 use crate::requests::node_machine::NodeMachine;
+use crate::requests::results::{ResultMemory, SmallResults};
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
 use kv_store::auth::{Access, Caller};
@@ -32,11 +34,14 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// How long a request waits for a leader with a majority.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a request waits if its entry may be in the log.
 const MAX_WAIT: Duration = Duration::from_secs(10);
+/// How long a write waits for the memory of earlier ones.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of waiting requests.
 const MAX_PENDING_REQUESTS: usize = 10_000;
 /// The delay between attempts to get a read to the leader.
@@ -52,8 +57,9 @@ pub(crate) struct StoreServer {
     pub(crate) host: Rc<dyn Host>,
     /// The number of waiting requests.
     pub(crate) pending_count: Rc<Cell<usize>>,
-    /// The size of the waiting writes.
-    pending_bytes: Rc<Cell<usize>>,
+    /// The memory for writes on their way through the log. One permit stands for one byte.
+    write_memory: Rc<Semaphore>,
+    pub(super) small_results: Rc<SmallResults>,
     capacity: Rc<Capacity>,
     /// Whether the server is shutting down, and refuses new requests.
     pub(crate) is_stopping: Rc<Cell<bool>>,
@@ -178,7 +184,8 @@ impl StoreServer {
             leases,
             host: host.clone(),
             pending_count: Rc::default(),
-            pending_bytes: Rc::default(),
+            write_memory: Rc::new(Semaphore::new(capacity.queue_bytes as usize)),
+            small_results: Rc::new(SmallResults::new(capacity.max_result_bytes)),
             capacity,
             is_stopping: Rc::default(),
             me,
@@ -208,8 +215,18 @@ impl StoreServer {
         RequestSlot::reserve(&self.pending_count, 1, MAX_PENDING_REQUESTS)
     }
 
-    fn reserve_bytes(&self, entry: &[u8]) -> Option<RequestSlot> {
-        RequestSlot::reserve(&self.pending_bytes, entry.len(), self.capacity.queue_bytes as usize)
+    /// Waits for the memory to propose an entry. Returns `None` if the queue is full or too slow.
+    async fn reserve_bytes(&self, entry: &[u8]) -> Option<SemaphorePermit<'_>> {
+        let bytes = self.capacity.queue_bytes.min(entry.len() as u64) as u32;
+        // This fails while others are waiting, so it overtakes nobody.
+        if let Ok(permit) = self.write_memory.try_acquire_many(bytes) {
+            return Some(permit);
+        }
+
+        let limit = self.capacity.max_waiting_bytes();
+        let _place = RequestSlot::reserve(&self.capacity.waiting_bytes, entry.len(), limit)?;
+        let deadline = self.host.now() + QUEUE_TIMEOUT;
+        Box::pin(until(&*self.host, deadline, self.write_memory.acquire_many(bytes))).await?.ok()
     }
 
     /// Returns the error for a request that did not get a slot.
@@ -340,12 +357,13 @@ impl StoreServer {
         let Some(_slot) = self.reserve_slot() else {
             return not_applied(Refusal::Busy);
         };
-        let deadline = self.host.now() + LEADER_TIMEOUT;
         if request.call.is_get() {
+            let deadline = self.host.now() + LEADER_TIMEOUT;
             return Box::pin(self.get(caller, request, deadline)).await;
         }
-        let result =
-            self.execute_write(caller, Entry::Numbered(request.op, request.call), deadline).await;
+        let result = self
+            .execute_write(caller, Entry::Numbered(request.op, request.call), LEADER_TIMEOUT)
+            .await;
         match result {
             Some(result) => to_response(result),
             None => not_applied(Refusal::Busy),
@@ -410,11 +428,10 @@ impl StoreServer {
         timeout: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
         let _slot = self.reserve_slot()?;
-        let deadline = self.host.now() + timeout;
         if call.is_get() {
             Some(self.get_without_session(caller, call.key()).await)
         } else {
-            self.execute_write(caller, Entry::Call(call), deadline).await
+            self.execute_write(caller, Entry::Call(call), timeout).await
         }
     }
 
@@ -439,7 +456,7 @@ impl StoreServer {
 
         let _slot = self.reserve_slot().ok_or_else(|| self.rejection_error())?;
 
-        // A read needs no log entry. A write with large results first waits for memory.
+        // A read needs no log entry. A write whose results may be large first waits for memory.
         let operation = match &command {
             Command::Do(operation) if operation.only_reads() => {
                 return Box::pin(self.read_only(caller, operation)).await;
@@ -448,11 +465,11 @@ impl StoreServer {
             _ => None,
         };
         let is_operation = operation.is_some();
-        let _memory = match operation {
+        let mut memory = match operation {
             Some(operation) if operation.max_pairs() >= LARGE_RESULT as u64 => {
                 Box::pin(self.reserve_results(operation)).await?
             }
-            _ => None,
+            _ => ResultMemory::default(),
         };
 
         let entry = self.encode_request(caller, Entry::Command(command));
@@ -463,9 +480,14 @@ impl StoreServer {
             )));
         }
 
-        let _bytes = self.reserve_bytes(&entry).ok_or(protocol::NodeError::Busy)?;
+        let _bytes = self.reserve_bytes(&entry).await.ok_or(protocol::NodeError::Busy)?;
         let now = self.host.now();
-        match self.replica.execute_until(&entry, now + LEADER_TIMEOUT, now + MAX_WAIT).await {
+        let executor = memory.executor.take();
+        match self
+            .replica
+            .execute_with(&entry, executor, now + LEADER_TIMEOUT, now + MAX_WAIT)
+            .await
+        {
             // The write was applied without results: other writes have made them too large since
             // `reserve_results` measured them. Report `Unknown`, the only error from which every
             // client concludes that the write may have been applied.
@@ -538,18 +560,18 @@ impl StoreServer {
         KvOutcome::Value { value: self.replica.with_machine(|machine| machine.inner.text(key)) }
     }
 
-    /// Sends a write of the labs' protocol through the log. Returns `None` if the waiting writes
-    /// have reached their size limit.
+    /// Sends a write of the labs' protocol through the log. Returns `None` if it gets no memory.
     async fn execute_write(
         &self,
         caller: &Caller,
         entry: Entry,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
         let entry = self.encode_request(caller, entry);
-        let _bytes = self.reserve_bytes(&entry)?;
-        let accept_by = self.host.now() + LEADER_TIMEOUT;
-        let result = self.replica.execute_until(&entry, accept_by, deadline).await;
+        let _bytes = self.reserve_bytes(&entry).await?;
+        let now = self.host.now();
+        let result =
+            self.replica.execute_with(&entry, None, now + LEADER_TIMEOUT, now + timeout).await;
         Some(result.map(|result| match result {
             EntryResult::Call(outcome) => outcome,
             EntryResult::Store(_) => unreachable!("a call returns `EntryResult::Call`"),

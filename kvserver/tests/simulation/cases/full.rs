@@ -34,7 +34,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(1, the_log_gives_way_before_writes_are_refused),
 ];
 
-fn transaction(success: impl IntoIterator<Item = Operation>) -> Command {
+pub(super) fn transaction(success: impl IntoIterator<Item = Operation>) -> Command {
     Command::Do(Operation::Txn(Txn { success: success.into_iter().collect(), ..Txn::default() }))
 }
 
@@ -43,7 +43,7 @@ fn delete_all() -> Operation {
 }
 
 /// Writes up to `count` batches of new keys. Returns how many were accepted.
-async fn write_batches(servers: &Servers, prefix: &str, count: usize) -> usize {
+pub(super) async fn write_batches(servers: &Servers, prefix: &str, count: usize) -> usize {
     for batch in 0..count {
         let puts = (0..MAX_OPERATIONS).map(|key| put(&format!("{prefix}{batch}/{key}"), "", 0));
         if execute(servers, transaction(puts)).await.is_err() {

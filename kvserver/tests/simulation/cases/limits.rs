@@ -95,7 +95,7 @@ async fn entries_leave_the_memory_long_before_the_next_snapshot(servers: &Server
 async fn waiting_writes_are_limited_in_bytes(servers: &Servers) {
     servers.start_all(|settings| settings.memory_quota = Some(32 << 20)).await;
     write(servers, "a", 1).await.expect("the write succeeds");
-    let results = join_all((0..12).map(|_| write(servers, "a", 1 << 20))).await;
+    let results = join_all((0..16).map(|_| write(servers, "a", 1 << 20))).await;
     assert!(results.contains(&Err(NodeError::Busy)), "{results:?}");
     write(servers, "a", 1 << 20).await.expect("the queue is empty again");
 }
@@ -108,7 +108,7 @@ async fn unfinished_requests_are_limited_in_bytes(servers: &Servers) {
         |size| PutRequest { key: "a".into(), value: vec![0; size].into(), ..Default::default() };
     let (stalled_client, client) = (servers.etcd(1).await, servers.etcd(1).await);
     let mut stalled_calls = Vec::new();
-    for _ in 0..4 {
+    for _ in 0..8 {
         let mut call = stalled_client.open(PUT).await;
         call.send_part(encode_frame(&put(1 << 20)).slice(..100));
         stalled_calls.push(call);

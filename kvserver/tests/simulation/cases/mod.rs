@@ -22,6 +22,7 @@ macro_rules! case {
 }
 
 mod basics;
+mod bursts;
 mod certificates;
 mod connections;
 mod copies;
@@ -50,6 +51,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) fn scenarios() -> Vec<Scenario> {
     [
         basics::CASES,
+        bursts::CASES,
         &etcd::cases(),
         certificates::CASES,
         connections::CASES,

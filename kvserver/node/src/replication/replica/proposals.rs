@@ -8,7 +8,7 @@
 use super::{Leader, Outcome, RETRY_DELAY, Replica, to_not_accepted};
 use crate::replication::entry::{decode_entry, encode_entry};
 use crate::replication::error::RequestError;
-use crate::replication::log::Machine;
+use crate::replication::log::{Executor, Machine};
 use crate::replication::rpc::NotAccepted;
 use futures::StreamExt;
 use futures::future::join_all;
@@ -45,8 +45,9 @@ struct Timer {
 }
 
 /// A request that this server has accepted but not answered.
-pub(super) struct Waiter<A> {
-    outcome: oneshot::Sender<Outcome<A>>,
+pub(super) struct Waiter<M: Machine> {
+    outcome: oneshot::Sender<Outcome<M::Answer>>,
+    pub(super) executor: Option<Executor<M>>,
     entry: Vec<u8>,
     /// The result of the last attempt; `None` while one is queued or in flight.
     last_result: Option<ProposalResult>,
@@ -58,8 +59,8 @@ pub(super) struct Waiter<A> {
     deadline: Duration,
 }
 
-impl<A> Waiter<A> {
-    pub(super) fn finish(self, outcome: Outcome<A>) {
+impl<M: Machine> Waiter<M> {
+    pub(super) fn finish(self, outcome: Outcome<M::Answer>) {
         // Sending fails if the client has given up.
         let _ = self.outcome.send(outcome);
     }
@@ -113,6 +114,7 @@ impl<M: Machine> Replica<M> {
     pub(super) async fn submit(
         &self,
         command: &[u8],
+        executor: Option<Executor<M>>,
         accept_by: Duration,
         deadline: Duration,
     ) -> Outcome<M::Answer> {
@@ -125,6 +127,7 @@ impl<M: Machine> Replica<M> {
 
             let waiter = Waiter {
                 outcome,
+                executor,
                 entry,
                 last_result: None,
                 may_be_applied: false,
