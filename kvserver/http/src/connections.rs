@@ -199,8 +199,8 @@ impl Connections {
         if !table.warned {
             table.warned = true;
             tracing::warn!(
-                "reached the limit of {count} HTTP connections (api.max-connections); each new one \
-                 replaces an idle one"
+                "reached the limit of {count} HTTP connections on a port; each new one replaces an \
+                 idle one. For the HTTP API, api.max-connections sets the limit"
             );
         }
 
