@@ -229,7 +229,9 @@ impl Settings {
             neighbors.extend(self.path("security.certificate"));
         }
         let folder_of = |file| Some(path::absolute(file).ok()?.parent()?.to_owned());
-        neighbors.into_iter().filter_map(folder_of).collect()
+        let mut folders: Vec<_> = neighbors.into_iter().filter_map(folder_of).collect();
+        folders.dedup();
+        folders
     }
 
     fn log_settings(&self, me: Server) -> log::Settings {
