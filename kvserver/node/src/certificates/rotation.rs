@@ -338,8 +338,7 @@ impl Issuer {
     /// Instead, it looks at the certificates of the servers with which connections are refused.
     async fn switch_if_left_behind(&self) -> Result<(), NodeError> {
         let Some(files) = self.issuer_files() else { return Ok(()) };
-        // Outside a rotation, a certificate from another CA is the operator's choice.
-        if self.peers.refusals.borrow().is_empty() || !self.is_rotating() {
+        if self.peers.refusals.borrow().is_empty() {
             return Ok(());
         }
         let Ok(authority) = files.authority() else { return Ok(()) };

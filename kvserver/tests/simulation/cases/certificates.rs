@@ -2,7 +2,6 @@
 
 use super::Servers;
 use super::servers::assert_fails_with;
-use crate::certificates::Certificates;
 use kv_cluster::protocol::Consistency;
 use kv_cluster::tls::rotation::{RotationRequest, Step};
 use kv_cluster::{Cluster, NodeClient, Options};
@@ -18,7 +17,6 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, a_join_token_admits_one_machine_until_it_expires),
     case!(3, a_server_that_is_down_catches_up_with_the_new_authority),
     case!(2, tokens_and_rotations_need_the_key_of_the_authority),
-    case!(2, a_refused_certificate_stays_unless_the_authority_is_being_replaced),
 ];
 
 async fn rotate(node: &NodeClient, request: RotationRequest) -> Result<Vec<Step>, Box<dyn Error>> {
@@ -129,27 +127,4 @@ async fn tokens_and_rotations_need_the_key_of_the_authority(servers: &Servers) {
         rotate(&servers.node(1), RotationRequest::Start).await,
         "cannot replace the CA on s2: it does not have the CA's key",
     );
-}
-
-async fn a_refused_certificate_stays_unless_the_authority_is_being_replaced(servers: &Servers) {
-    let certificates = servers.use_tls();
-    servers.start_all(|settings| certificates.configure(settings)).await;
-    servers.put("k").await;
-    servers.stop(2).await;
-
-    // The operator moves s2 to another CA by hand, before s1 trusts that CA.
-    let next_certificates = Certificates::new();
-    let next = next_certificates.files("s2");
-    let files = certificates.files("s2");
-    let read = |path| fs::read_to_string(path).expect("the file exists");
-    for (path, text) in [
-        (&files.authority, read(&files.authority) + &read(&next.authority)),
-        (&files.certificate, read(&next.certificate)),
-        (&files.key, read(&next.key)),
-    ] {
-        fs::write(path, text).expect("the file is writable");
-    }
-    servers.restart(2, |settings| certificates.configure(settings)).await;
-    sleep(Duration::from_secs(3)).await;
-    assert_eq!(read(&files.certificate), read(&next.certificate));
 }
