@@ -14,11 +14,18 @@ use tokio::sync::OwnedSemaphorePermit;
 
 /// Maximum size of a body. JSON can escape each byte of a value as six characters.
 const MAX_BODY_BYTES: usize = 6 * MAX_REQUEST_BYTES + 1024;
-/// Bodies of more than this size share [`LARGE_BODIES_BYTES`], and wait until there is space.
+/// Bodies of more than this size share [`large_bodies_bytes`], and wait until there is space.
 const SMALL_BODY_BYTES: usize = 64 << 10;
-pub(crate) const LARGE_BODIES_BYTES: usize = 48 << 20;
+const MAX_LARGE_BODIES_BYTES: usize = 48 << 20;
 
-/// A body, and its share of [`LARGE_BODIES_BYTES`].
+/// Returns the memory for large bodies; `quota` is 0 if the server has none. It commits only an
+/// eighth of its quota at a time, and a write takes less memory if it waits here, still unread.
+pub(crate) fn large_bodies_bytes(quota: usize) -> usize {
+    let bytes = if quota == 0 { MAX_LARGE_BODIES_BYTES } else { quota / 8 };
+    bytes.clamp(2 * MAX_BODY_BYTES, MAX_LARGE_BODIES_BYTES)
+}
+
+/// A body, and its share of [`large_bodies_bytes`].
 struct Buffer {
     bytes: Vec<u8>,
     /// `None` while the body is small.
@@ -84,6 +91,12 @@ async fn read_chunks(app: &App, body: Body, limit: usize) -> Result<Bytes, ApiEr
             buffer.bytes.reserve_exact(limit - buffer.bytes.len());
         }
         buffer.bytes.extend_from_slice(&chunk);
+    }
+
+    // A body without a declared length has reserved the maximum. Free what it does not need.
+    if let Some(permit) = &mut buffer.permit {
+        buffer.bytes.shrink_to_fit();
+        drop(permit.split(limit - buffer.bytes.len()));
     }
     Ok(Bytes::from_owner(buffer))
 }

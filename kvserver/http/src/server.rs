@@ -205,9 +205,9 @@ impl HttpServer {
         let backend: Arc<Backend> = Arc::new(backend.into());
         let node = backend.node.clone();
         let metrics = if backend.sessions.is_some() { Some(backend.metrics.clone()) } else { None };
-        let large_bodies = Arc::new(Semaphore::new(crate::body::LARGE_BODIES_BYTES));
-        let result_memory =
-            crate::large::ResultMemory::new(backend.metrics.memory_quota.get() as usize);
+        let quota = backend.metrics.memory_quota.get() as usize;
+        let large_bodies = Arc::new(Semaphore::new(crate::body::large_bodies_bytes(quota)));
+        let result_memory = crate::large::ResultMemory::new(quota);
         let limits = self.limits.clone();
         let app = App { node, backend, limits, imports, large_bodies, result_memory };
 

@@ -36,6 +36,8 @@ use std::time::Duration;
 
 /// The maximum size of a body. It is larger than gRPC's limit, because base64 adds a third.
 const MAX_BODY_BYTES: usize = 3 << 20;
+/// The limit for a connection's buffers, which it keeps while its request waits, and so for headers.
+const MAX_BUFFER_BYTES: usize = 64 << 10;
 /// Responses larger than this are encoded on another thread.
 const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -56,6 +58,7 @@ pub(crate) async fn serve(
     });
 
     let mut builder = http1::Builder::new();
+    builder.max_buf_size(MAX_BUFFER_BYTES);
     // This timeout would also close idle connections. etcd keeps them, and clients do not repeat a
     // POST that meets a closing connection.
     builder.header_read_timeout(None);

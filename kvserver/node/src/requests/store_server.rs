@@ -216,7 +216,7 @@ impl StoreServer {
     }
 
     /// Waits for the memory to propose an entry. Returns `None` if the queue is full or too slow.
-    async fn reserve_bytes(&self, entry: &[u8]) -> Option<SemaphorePermit<'_>> {
+    async fn reserve_bytes(&self, entry: &mut Vec<u8>) -> Option<SemaphorePermit<'_>> {
         let bytes = self.capacity.queue_bytes.min(entry.len() as u64) as u32;
         // This fails while others are waiting, so it overtakes nobody.
         if let Ok(permit) = self.write_memory.try_acquire_many(bytes) {
@@ -225,6 +225,8 @@ impl StoreServer {
 
         let limit = self.capacity.max_waiting_bytes();
         let _place = RequestSlot::reserve(&self.capacity.waiting_bytes, entry.len(), limit)?;
+        // Free the spare capacity, which the allocator may keep after `shrink_to_fit`.
+        *entry = entry.to_vec();
         let deadline = self.host.now() + QUEUE_TIMEOUT;
         Box::pin(until(&*self.host, deadline, self.write_memory.acquire_many(bytes))).await?.ok()
     }
@@ -472,7 +474,7 @@ impl StoreServer {
             _ => ResultMemory::default(),
         };
 
-        let entry = self.encode_request(caller, Entry::Command(command));
+        let mut entry = self.encode_request(caller, Entry::Command(command));
         if entry.len() > MAX_REQUEST_BYTES {
             return Err(protocol::NodeError::TooLarge(format!(
                 "the request is {} bytes, but the limit is {MAX_REQUEST_BYTES}; split it",
@@ -480,7 +482,7 @@ impl StoreServer {
             )));
         }
 
-        let _bytes = self.reserve_bytes(&entry).await.ok_or(protocol::NodeError::Busy)?;
+        let _bytes = self.reserve_bytes(&mut entry).await.ok_or(protocol::NodeError::Busy)?;
         let now = self.host.now();
         let executor = memory.executor.take();
         match self
@@ -567,8 +569,8 @@ impl StoreServer {
         entry: Entry,
         timeout: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
-        let entry = self.encode_request(caller, entry);
-        let _bytes = self.reserve_bytes(&entry).await?;
+        let mut entry = self.encode_request(caller, entry);
+        let _bytes = self.reserve_bytes(&mut entry).await?;
         let now = self.host.now();
         let result =
             self.replica.execute_with(&entry, None, now + LEADER_TIMEOUT, now + timeout).await;
