@@ -45,7 +45,15 @@ fn not_leader_error() -> Status {
 }
 
 fn missing_leader_key_error() -> Status {
-    Status::invalid("\"leader\" field must be provided")
+    as_service_error(Status::invalid("\"leader\" field must be provided"))
+}
+
+/// etcd's services for locks and elections report an invalid request without its usual code.
+fn as_service_error(mut error: Status) -> Status {
+    if let Code::InvalidArgument | Code::NotFound = error.code {
+        error.code = Code::Unknown;
+    }
+    error
 }
 
 /// Returns the key range under a name.
@@ -184,6 +192,10 @@ impl Drop for Candidate {
 }
 
 impl ServerContext {
+    async fn change_queue(&self, operation: Operation) -> Result<Answer, Status> {
+        self.execute_operation(operation).await.map_err(as_service_error)
+    }
+
     async fn read_front(&self, read: Read) -> Result<Front, Status> {
         let answer = self.read_keys(read, Consistency::Strong).await?;
         Ok(Front { revision: answer.revision, holder: first_pair(answer) })
@@ -225,7 +237,7 @@ impl ServerContext {
             failure: reads.into(),
         };
 
-        let Answer { revision, done } = self.execute_operation(Operation::Txn(txn)).await?;
+        let Answer { revision, done } = self.change_queue(Operation::Txn(txn)).await?;
         let Done::Txn(_, mut answers) = done else { return Err(expired_error()) };
         let holder = answers.pop().and_then(first_pair);
         let own = answers.pop().and_then(first_pair).ok_or_else(expired_error)?;
@@ -242,7 +254,7 @@ impl ServerContext {
     }
 
     pub(crate) async fn unlock(&self, request: &UnlockRequest) -> Result<UnlockResponse, Status> {
-        let answer = self.execute_operation(delete(&request.key)).await?;
+        let answer = self.change_queue(delete(&request.key)).await?;
         Ok(UnlockResponse { header: self.header(answer.revision) })
     }
 
@@ -276,7 +288,7 @@ impl ServerContext {
             Put { key, value: Some(value.into()), lease: Some(leader.lease), previous: false };
         let compare = vec![compare_create_revision(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![Operation::Put(put)], failure: vec![] };
-        let answer = self.execute_operation(Operation::Txn(txn)).await?;
+        let answer = self.change_queue(Operation::Txn(txn)).await?;
         if matches!(answer.done, Done::Txn(true, _)) {
             Ok(answer.revision)
         } else {
@@ -298,7 +310,7 @@ impl ServerContext {
     /// Gives up the leadership of an election, unless it has already been lost.
     pub(crate) async fn resign(&self, request: &ResignRequest) -> Result<ResignResponse, Status> {
         let leader = request.leader.as_ref().ok_or_else(missing_leader_key_error)?;
-        let answer = self.execute_operation(delete_if_created(&leader.key, leader.rev)).await?;
+        let answer = self.change_queue(delete_if_created(&leader.key, leader.rev)).await?;
         Ok(ResignResponse { header: self.header(answer.revision) })
     }
 
