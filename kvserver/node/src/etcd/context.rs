@@ -10,7 +10,7 @@ use crate::etcd::status::Status;
 use crate::replication::Replica;
 use crate::requests::node_machine::NodeMachine;
 use kv_cluster::auth::Credentials;
-use kv_cluster::protocol::{Check, Consistency, NodeRpc, NodeStatus};
+use kv_cluster::protocol::{Check, Consistency, Member, NodeRpc, NodeStatus};
 use kv_http::metrics::MethodMetrics;
 use kv_store::auth::Caller;
 use kv_store::{Answer, Command, CommandError, Operation, Read, Requirement, Revision, Store};
@@ -59,18 +59,14 @@ impl Session {
         servers
     }
 
-    /// Returns the known etcd client URLs of all servers.
-    pub(super) async fn client_urls(&self) -> BTreeMap<Server, String> {
-        let mut addresses = self.node.health.peers.etcd_addresses().await;
-        addresses.insert(self.node.settings.me, self.node.settings.etcd.clone());
-
-        let mut urls = BTreeMap::new();
-        for (server, address) in addresses {
-            if let Some(address) = address {
-                urls.insert(server, format!("{}://{address}", self.scheme()));
-            }
-        }
-        urls
+    /// Returns a member's last known URL for etcd clients, unless it serves none.
+    pub(super) fn client_url(&self, member: &Member) -> Option<String> {
+        let address = match self.node.admission.profiles.etcd_address(member.server) {
+            Some(known) => known.address?,
+            // `etcdctl endpoint health --cluster` would skip a member without a URL, and succeed.
+            None => member.address.clone(),
+        };
+        Some(format!("{}://{address}", self.scheme()))
     }
 }
 

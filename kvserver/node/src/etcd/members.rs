@@ -12,6 +12,7 @@ use crate::etcd::messages::{
 use crate::etcd::status::{Code, Status};
 use crate::membership::announcements::{AddedMember, Announcements, MovedMember, address_of};
 use crate::requests::metadata::Metadata;
+use futures::future::join_all;
 use kv_cluster::protocol::{self, NodeError, NodeRpc};
 use kv_store::Revision;
 use labrpc::context;
@@ -68,7 +69,8 @@ impl ServerContext {
             self.catch_up().await?;
         }
 
-        let client_urls = self.session.client_urls().await;
+        let peers = &self.session.node.health.peers;
+        join_all(peers.members().map(|(server, _)| peers.fetch_etcd_address(server))).await;
         let running_members = self.node_status().await.members;
         let Announcements { mut added, moved, .. } = Announcements::read(self.replica()?);
         added.retain(|server, _| running_members.iter().all(|member| member.server != *server));
@@ -81,7 +83,7 @@ impl ServerContext {
                 Some(MovedMember { from, urls }) if *from == member.address => urls.clone(),
                 _ => vec![format!("{}://{}", self.session.scheme(), member.address)],
             },
-            clientURLs: client_urls.get(&member.server).cloned().into_iter().collect(),
+            clientURLs: self.session.client_url(&member).into_iter().collect(),
             isLearner: !member.votes,
         });
         let mut members: Vec<Member> =

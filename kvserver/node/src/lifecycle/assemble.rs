@@ -187,7 +187,7 @@ fn open_admission(
         memory_quota: settings.memory_quota,
         command_kinds: kv_store::Command::KINDS,
     };
-    let profiles = Profiles::open(&address_book.dir, settings.me, profile)
+    let profiles = Profiles::open(&address_book.dir, settings.me, profile, settings.etcd.clone())
         .map_err(failed_to("read the data directory"))?;
 
     Ok(Admission::new(Rc::new(disks), Rc::new(address_book), tls, roster, profiles))

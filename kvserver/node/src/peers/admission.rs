@@ -19,7 +19,7 @@ use crate::peers::disk_history::{
     DiskHistory, DiskIdentity, KnownServer, PeerRefusal, ProbeResult, RefusalAction,
 };
 use crate::peers::disks::Disks;
-use crate::peers::profiles::{Profile, Profiles};
+use crate::peers::profiles::{EtcdAddresses, Profile, ProfileTable, Profiles};
 use crate::peers::revocable::RevocableStream;
 use crate::peers::roster::Roster;
 use futures::future::join_all;
@@ -155,14 +155,18 @@ impl Admission {
         self.disks.accept(server, identity.into(), address)?;
         self.address_book.create_member_files();
 
-        // The members' profiles follow the history in the extension. Earlier versions send none.
+        // The members' profiles and etcd addresses follow the history. Earlier versions send none.
         let profiles = match decode::<(DiskHistory, _)>(extension) {
             Ok((_, profiles)) => profiles,
             Err(_) => {
                 [(server, Profile::of_earlier_version(identity.start, history.is_some()))].into()
             }
         };
-        self.profiles.merge(server, profiles);
+        let addresses = match decode::<(DiskHistory, ProfileTable, _)>(extension) {
+            Ok((_, _, addresses)) => addresses,
+            Err(_) => EtcdAddresses::new(),
+        };
+        self.profiles.merge(server, profiles, addresses);
         Ok(())
     }
 
@@ -176,7 +180,11 @@ impl Admission {
             return encode(&history);
         }
         let members = self.raft.get().map(|raft| raft.members().all()).unwrap_or_default();
-        encode(&(history, self.profiles.of_members(&members)))
+        encode(&(
+            history,
+            self.profiles.of_members(&members),
+            self.profiles.etcd_addresses(&members),
+        ))
     }
 
     /// Records what a follower has acknowledged to this leader. This is valid only if the follower

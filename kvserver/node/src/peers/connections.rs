@@ -12,6 +12,7 @@ use crate::peers::control::{
 };
 use crate::peers::counted::CountingStream;
 use crate::peers::peer_rpc::{PeerRpcClient, PeerRpcRequest, PeerRpcResponse};
+use crate::peers::profiles::{EtcdAddress, ProfileTable};
 use crate::replication::{ReplicaEnd, StoreEnd};
 use crate::settings::Settings;
 use futures::future::join_all;
@@ -65,8 +66,6 @@ pub(crate) struct Peers {
     pub(crate) admission: Rc<Admission>,
     pub(crate) refusals: Refusals,
     clients: BTreeMap<Server, Peer>,
-    /// The last known addresses for etcd clients.
-    etcd_addresses: RefCell<BTreeMap<Server, Option<String>>>,
 }
 
 /// Whether the current request was forwarded by another server. Such a request is never forwarded
@@ -121,18 +120,17 @@ impl Peers {
         join_all(requests).await.into_iter().flatten().collect()
     }
 
-    /// Returns the other members' addresses for etcd clients.
-    pub(crate) async fn etcd_addresses(&self) -> BTreeMap<Server, Option<String>> {
-        let requests = self.members().map(async |(server, peer)| {
-            // Servers that are down keep their last known address. Earlier versions have none.
-            if let Ok(Ok(address)) =
-                timeout(RESPONSE_TIMEOUT / 2, peer.node.etcd_address(context())).await
-            {
-                self.etcd_addresses.borrow_mut().insert(server, address);
-            }
-        });
-        join_all(requests).await;
-        self.etcd_addresses.borrow().clone()
+    /// Asks a server for its address for etcd clients, and records it.
+    pub(crate) async fn fetch_etcd_address(&self, server: Server) {
+        let Ok(peer) = self.get(server) else { return };
+        let profiles = &self.admission.profiles;
+        let response = timeout(RESPONSE_TIMEOUT / 2, peer.node.etcd_address(context())).await;
+        if let Ok(Ok(address)) = response
+            && let Some(profile) = profiles.get(server)
+        {
+            let address = EtcdAddress { start: profile.start, address };
+            profiles.merge(server, ProfileTable::new(), [(server, address)].into());
+        }
     }
 }
 
@@ -294,7 +292,6 @@ impl Dialer<'_> {
             admission: self.admission.clone(),
             refusals: self.refusals.clone(),
             clients: self.peer_ids().map(connect_peer).collect(),
-            etcd_addresses: RefCell::default(),
         }
     }
 

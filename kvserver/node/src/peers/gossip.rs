@@ -3,6 +3,7 @@
 use crate::peers::address_book::Stage;
 use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
 use crate::peers::peer_rpc::{merge_gossip, own_gossip};
+use crate::settings::Service;
 use futures::future::join_all;
 use labrpc::context;
 use raft::core::Server;
@@ -44,7 +45,19 @@ impl Peers {
             && self.admission.is_peer(server)
         {
             merge_gossip(&self.admission, peer_gossip);
+            if self.lacks_etcd_address(server) {
+                self.fetch_etcd_address(server).await;
+            }
         }
+    }
+
+    /// Whether a server of the store has not reported its address for etcd clients since it last
+    /// started. Earlier versions leave it out of their handshake.
+    fn lacks_etcd_address(&self, server: Server) -> bool {
+        let profiles = &self.admission.profiles;
+        let last_start = profiles.get(server).map(|profile| profile.start);
+        self.admission.address_book.service == Service::Store
+            && profiles.etcd_address(server).map(|address| address.start) != last_start
     }
 
     /// Spreads server addresses: to all servers at startup, then to one at a time.

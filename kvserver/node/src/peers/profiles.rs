@@ -1,5 +1,6 @@
 //! A server's *profile* is what the cluster must respect about it even while it is down: its memory
-//! quota, and the commands that it can decode. Both change only when it restarts.
+//! quota, and the commands that it can decode. Its address for etcd clients is kept alongside, so
+//! that health checks find a dead member. All of these change only when it restarts.
 //!
 //! Servers exchange the profiles of all members in their handshakes, so a new member also learns of
 //! those that it has never met. They are stored in the file `profiles`.
@@ -16,6 +17,8 @@ const FILE: &str = "profiles";
 /// The number of command kinds that a server can decode if it sends its disk's history, but no
 /// profile.
 const KINDS_WITH_HISTORY: u32 = 8;
+/// The room for etcd addresses in a handshake, which is limited to 4 KiB in all.
+const MAX_ADDRESS_BYTES: usize = 1_500;
 
 /// Invariant: the encoding never changes, because handshakes contain it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,51 +41,102 @@ impl Profile {
 
 pub(crate) type ProfileTable = BTreeMap<Server, Profile>;
 
+/// Invariant: the encoding never changes, because handshakes contain it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EtcdAddress {
+    /// The number of the server's start to which this applies.
+    pub(crate) start: u32,
+    /// `None` if the server does not serve etcd clients.
+    pub(crate) address: Option<String>,
+}
+
+pub(crate) type EtcdAddresses = BTreeMap<Server, EtcdAddress>;
+
+/// A server's entry in the file. Earlier versions read only the profile.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct Record {
+    #[serde(flatten)]
+    profile: Profile,
+    etcd: Option<EtcdAddress>,
+}
+
 /// The profiles that this server knows, including its own.
 pub(crate) struct Profiles {
     dir: DataDir,
     me: Server,
-    known: RefCell<ProfileTable>,
+    known: RefCell<BTreeMap<Server, Record>>,
 }
 
 impl Profiles {
-    pub(crate) fn open(dir: &DataDir, me: Server, own: Profile) -> io::Result<Profiles> {
-        let mut known: ProfileTable = match dir.read(FILE)? {
+    pub(crate) fn open(
+        dir: &DataDir,
+        me: Server,
+        own: Profile,
+        etcd_address: Option<String>,
+    ) -> io::Result<Profiles> {
+        let mut known = match dir.read(FILE)? {
             Some(text) => {
                 serde_json::from_str(&text).map_err(|_| dir.invalid_line_error(FILE, &text))?
             }
-            None => ProfileTable::new(),
+            None => BTreeMap::new(),
         };
-        known.insert(me, own);
+        let etcd = Some(EtcdAddress { start: own.start, address: etcd_address });
+        known.insert(me, Record { profile: own, etcd });
         Ok(Profiles { dir: dir.clone(), me, known: RefCell::new(known) })
     }
 
     pub(crate) fn get(&self, server: Server) -> Option<Profile> {
-        self.known.borrow().get(&server).copied()
+        self.known.borrow().get(&server).map(|record| record.profile)
+    }
+
+    /// Returns the last known address of a server for etcd clients.
+    pub(crate) fn etcd_address(&self, server: Server) -> Option<EtcdAddress> {
+        self.known.borrow().get(&server)?.etcd.clone()
     }
 
     /// Returns the known profiles of this server and of these members.
     pub(crate) fn of_members(&self, members: &BTreeSet<Server>) -> ProfileTable {
-        let mut profiles = self.known.borrow().clone();
-        profiles.retain(|server, _| *server == self.me || members.contains(server));
-        profiles
+        let servers = members.iter().chain([&self.me]);
+        servers.filter_map(|server| Some((*server, self.get(*server)?))).collect()
+    }
+
+    /// Returns this server's address for etcd clients, and as many of these members' as fit into a
+    /// handshake.
+    pub(crate) fn etcd_addresses(&self, members: &BTreeSet<Server>) -> EtcdAddresses {
+        let mut addresses = EtcdAddresses::new();
+        for server in [&self.me].into_iter().chain(members) {
+            let Some(address) = self.etcd_address(*server) else { continue };
+            addresses.insert(*server, address);
+            if labrpc::encode(&addresses).len() > MAX_ADDRESS_BYTES {
+                addresses.remove(server);
+            }
+        }
+        addresses
     }
 
     /// Records what `sender` has reported about itself and others.
-    pub(crate) fn merge(&self, sender: Server, reported: ProfileTable) {
+    pub(crate) fn merge(&self, sender: Server, profiles: ProfileTable, addresses: EtcdAddresses) {
+        // A server knows best about itself. About others, only a later start counts.
+        let is_trusted = |server, start, known_start: Option<u32>| {
+            server != self.me && (server == sender || known_start < Some(start))
+        };
         let mut known = self.known.borrow_mut();
-        let mut has_changed = false;
-        for (server, profile) in reported {
-            let is_newer = known.get(&server).is_none_or(|old| old.start < profile.start);
-            // A server knows best about itself. About others, only a later start counts.
-            let is_trusted = server != self.me && (server == sender || is_newer);
-            if is_trusted && known.get(&server) != Some(&profile) {
-                known.insert(server, profile);
-                has_changed = true;
+        let before = known.clone();
+        for (server, profile) in profiles {
+            let record = known.entry(server).or_insert(Record { profile, etcd: None });
+            if is_trusted(server, profile.start, Some(record.profile.start)) {
+                record.profile = profile;
+            }
+        }
+        for (server, address) in addresses {
+            if let Some(Record { etcd, .. }) = known.get_mut(&server)
+                && is_trusted(server, address.start, etcd.as_ref().map(|old| old.start))
+            {
+                *etcd = Some(address);
             }
         }
 
-        if has_changed {
+        if *known != before {
             let json = serde_json::to_string(&*known).expect("the keys of the map are text");
             // This is not fatal, because the other members report the same profiles again.
             if let Err(error) = self.dir.write(FILE, &json) {
@@ -96,14 +150,18 @@ impl Profiles {
 fn a_server_knows_best_about_itself_and_later_starts_replace_earlier_ones() {
     let folder = tempfile::tempdir().expect("a directory");
     let profile = |start, quota| Profile { start, memory_quota: Some(quota), command_kinds: 8 };
-    let open = || Profiles::open(&DataDir::real(folder.path()), Server(1), profile(1, 10));
+    let open = || Profiles::open(&DataDir::real(folder.path()), Server(1), profile(1, 10), None);
     let profiles = open().expect("there is no file");
     let [s1, s2, s3] = [1, 2, 3].map(Server);
 
-    profiles.merge(s2, [(s1, profile(9, 1)), (s2, profile(5, 20)), (s3, profile(2, 30))].into());
-    profiles.merge(s3, [(s2, profile(4, 1))].into());
+    profiles.merge(
+        s2,
+        [(s1, profile(9, 1)), (s2, profile(5, 20)), (s3, profile(2, 30))].into(),
+        [].into(),
+    );
+    profiles.merge(s3, [(s2, profile(4, 1))].into(), [].into());
     let downgraded = Profile::of_earlier_version(3, false);
-    profiles.merge(s3, [(s3, downgraded)].into());
+    profiles.merge(s3, [(s3, downgraded)].into(), [].into());
 
     for profiles in [profiles, open().expect("the file is valid")] {
         let expected = [(s1, profile(1, 10)), (s2, profile(5, 20)), (s3, downgraded)];
