@@ -7,14 +7,16 @@ use crate::answer::{
 };
 use crate::body::collect_for_write;
 use crate::conditions::only_if_absent;
+use crate::metrics::RequestKind;
 use crate::query::{DEFAULT_LIMIT, Query, decode};
 use crate::update::{WriteOutcome, update};
 use crate::write::{Write, parse_deletion, parse_write};
+use axum::Extension;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{StatusCode, Uri};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use kv_cluster::json::{JsonPair, KeyValue, key_value, pair};
 use kv_cluster::protocol::Pairs;
 use kv_store::Pair;
@@ -74,12 +76,22 @@ pub(crate) async fn write(app: App, request: Request) -> Result<Response, ApiErr
     let content_type = parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let write = parse_write(&body, content_type)?;
     let write = if only_if_absent(&parts.headers) { write.only_if_absent()? } else { write };
-    execute_write(&app, &parts.uri, write).await
+    Ok(respond_to_write(&app, &parts.uri, write).await)
 }
 
 pub(crate) async fn delete(app: App, request: Request) -> Result<Response, ApiError> {
     let (parts, body) = collect_for_write(&app, request).await?;
-    execute_write(&app, &parts.uri, parse_deletion(&body)?).await
+    Ok(respond_to_write(&app, &parts.uri, parse_deletion(&body)?).await)
+}
+
+/// Executes a write, and names its kind for the metrics if the method does not imply it.
+async fn respond_to_write(app: &App, uri: &Uri, write: Write) -> Response {
+    let kind = match write {
+        Write::Append(_) => Some(Extension(RequestKind::Append)),
+        Write::Swap { .. } => Some(Extension(RequestKind::Cas)),
+        Write::Put(_) | Write::Delete => None,
+    };
+    (kind, execute_write(app, uri, write).await).into_response()
 }
 
 /// Executes a write.

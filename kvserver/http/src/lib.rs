@@ -17,6 +17,7 @@ mod answer;
 mod auth;
 mod batching;
 mod body;
+mod classify;
 mod cluster;
 mod conditions;
 mod connections;

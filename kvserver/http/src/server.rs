@@ -11,7 +11,9 @@ use crate::connections::{Connections, Slot};
 use crate::guard::{Guard, Hosts};
 use crate::listen::{ListenAddress, Listener};
 use crate::metrics::Metrics;
-use crate::{App, Checks, Node, Sessions, batching, conditions, health, health_router, router};
+use crate::{
+    App, Checks, Node, Sessions, batching, classify, conditions, health, health_router, router,
+};
 use axum::Router;
 use axum::body::Body;
 use axum::http::HeaderValue;
@@ -126,8 +128,8 @@ struct Routers {
     checked: Router,
     /// Handles ordinary requests from clients that need no login to connect.
     unchecked: Router,
-    /// The backend's metrics, which say whether authentication is enabled. `None` if clients cannot
-    /// log in, because there is no backend yet or it has no sessions.
+    /// The backend's metrics, which count requests and say whether authentication is enabled.
+    /// `None` if there is no backend yet, it has no sessions, or the socket is for health checks.
     metrics: Option<Arc<Metrics>>,
 }
 
@@ -204,7 +206,8 @@ impl HttpServer {
         let imports = Arc::new(Semaphore::new(self.limits.imports));
         let backend: Arc<Backend> = Arc::new(backend.into());
         let node = backend.node.clone();
-        let metrics = if backend.sessions.is_some() { Some(backend.metrics.clone()) } else { None };
+        let serves_clients = backend.sessions.is_some() && !self.only_health;
+        let metrics = if serves_clients { Some(backend.metrics.clone()) } else { None };
         let quota = backend.metrics.memory_quota.get() as usize;
         let large_bodies = Arc::new(Semaphore::new(crate::body::large_bodies_bytes(quota)));
         let result_memory = crate::large::ResultMemory::new(quota);
@@ -361,7 +364,29 @@ impl ConnectionContext {
         AcceptOptions { http2: false, optional_certificate: can_log_in }
     }
 
-    async fn handle(&self, mut request: hyper::Request<Incoming>) -> Response {
+    /// Answers a request, and counts and times it.
+    async fn handle(&self, request: hyper::Request<Incoming>) -> Response {
+        // Choose the routes without checks if the request cannot fail them. The checks also make
+        // clients without a certificate log in, whichever route they request.
+        let request = request.map(Body::new);
+        let can_skip_checks =
+            conditions::can_skip_check(&request) && !self.client.channel.is_unproven();
+        let (routes, metrics) = {
+            let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);
+            let routes = if can_skip_checks { &routers.unchecked } else { &routers.checked };
+            (routes.clone(), routers.metrics.clone())
+        };
+
+        let kind = classify::kind(request.method(), request.uri().path());
+        let ticket = metrics.as_ref().zip(kind).map(|(metrics, kind)| metrics.requests.begin(kind));
+        let response = self.respond(routes, request).await;
+        if let Some(ticket) = ticket {
+            classify::finish(ticket, &response);
+        }
+        response
+    }
+
+    async fn respond(&self, mut routes: Router, mut request: hyper::Request<Body>) -> Response {
         request.extensions_mut().insert(self.client.clone());
         let rejection = self.guard.check(&request).err();
 
@@ -374,16 +399,6 @@ impl ConnectionContext {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
                 return response;
             }
-        };
-
-        // Choose the routes without checks if the request cannot fail them. The checks also make
-        // clients without a certificate log in, whichever route they request.
-        let request = request.map(Body::new);
-        let can_skip_checks =
-            conditions::can_skip_check(&request) && !self.client.channel.is_unproven();
-        let mut routes = {
-            let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);
-            if can_skip_checks { routers.unchecked.clone() } else { routers.checked.clone() }
         };
 
         let response = match rejection {

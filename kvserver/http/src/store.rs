@@ -5,10 +5,12 @@ use crate::App;
 use crate::answer::{ApiError, json};
 use crate::body::collect_for_write;
 use crate::large::{Reservation, SMALL_RESULT_BYTES, Texts, list, to_json};
+use crate::metrics::RequestKind;
 use crate::query::{DEFAULT_LIMIT, Query};
+use axum::Extension;
 use axum::extract::{Path, Request};
 use axum::http::{StatusCode, Uri};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use kv_cluster::json;
 use kv_cluster::protocol::{Consistency, StoreResult};
 use kv_store::{
@@ -56,12 +58,16 @@ pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError
         .map_err(|_| ApiError::bad_request("the transaction must be JSON text"))?;
     let txn = json::parse_transaction(text).map_err(ApiError::invalid)?;
     let operation = Operation::Txn(txn);
+    let kind = operation.only_reads().then_some(Extension(RequestKind::TxnRead));
+    Ok((kind, execute_txn(&app, operation).await).into_response())
+}
 
+async fn execute_txn(app: &App, operation: Operation) -> Result<Response, ApiError> {
     let (answer, reservation) = if operation.only_reads() {
-        let run = || execute(&app, Command::Do(operation.clone()));
+        let run = || execute(app, Command::Do(operation.clone()));
         app.result_memory.read(run, Answer::pair_bytes).await?
     } else {
-        write_with_results(&app, operation).await?
+        write_with_results(app, operation).await?
     };
     Ok(reservation.into_json_response(answer_texts(answer)))
 }

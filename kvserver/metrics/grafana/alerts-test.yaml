@@ -49,3 +49,20 @@ tests:
             exp_annotations:
               summary: "a1: the server certificate expires in 10d 0h 0m 0s"
               description: Servers and clients reject expired certificates. Create new ones with `kv tls renew`.
+  - name: watches do not hide failing reads, and clients' mistakes raise no alert
+    interval: 1m
+    input_series:
+      - { series: 'kv_requests_total{job="a", command="get", answer="refused"}', values: "0+10x15" }
+      - { series: 'kv_requests_total{job="a", command="watch", answer="done"}', values: "0+1000x15" }
+      - { series: 'kv_requests_total{job="b", command="get", answer="done"}', values: "0+10x15" }
+      - { series: 'kv_requests_total{job="b", command="put", answer="denied"}', values: "0+10x15" }
+      - { series: 'kv_requests_total{job="b", command="put", answer="invalid"}', values: "0+10x15" }
+      - { series: 'kv_requests_total{job="b", command="lock", answer="cancelled"}', values: "0+10x15" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RequestsFail
+        exp_alerts:
+          - exp_labels: { severity: critical, job: a }
+            exp_annotations:
+              summary: "a: more than 5% of requests are failing"
+              description: Check that the cluster has a leader and enough free disk space.

@@ -81,10 +81,11 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} is {{ $value }} log entries behind the leader"
           description: Until it has caught up, it cannot take the place of a failed server.
+      # Clients' own mistakes are not failures, and requests that wait by design are left out.
       - alert: RequestsFail
         expr: |
-          sum by (job) (rate(kv_requests_total{answer!="done"}[5m]))
-            / sum by (job) (rate(kv_requests_total[5m])) > 0.05
+          sum by (job) (rate(kv_requests_total{command!~"watch|lock|admin", answer=~"refused|unknown|cancelled"}[5m]))
+            / sum by (job) (rate(kv_requests_total{command!~"watch|lock|admin", answer!~"denied|invalid"}[5m])) > 0.05
         for: 5m
         labels: { severity: critical }
         annotations:

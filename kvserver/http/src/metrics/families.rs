@@ -1,6 +1,5 @@
 //! The labels, and the metrics that are derived from a server's status.
 
-use crate::metrics::RequestOutcome;
 use kv_cluster::Expiry;
 use kv_cluster::protocol::NodeStatus;
 use prometheus_client::encoding::{
@@ -60,23 +59,6 @@ impl EncodeLabelValue for Kind {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct Command {
     pub(crate) command: Kind,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct Request {
-    command: Kind,
-    answer: &'static str,
-}
-
-impl Request {
-    pub(crate) fn new(command: Kind, outcome: RequestOutcome) -> Request {
-        let outcome = match outcome {
-            RequestOutcome::Done => "done",
-            RequestOutcome::Refused => "refused",
-            RequestOutcome::Unknown => "unknown",
-        };
-        Request { command, answer: outcome }
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]

@@ -9,15 +9,15 @@
 mod etcd;
 mod families;
 mod format;
+mod requests;
 
 pub use etcd::{Counted, EtcdMetrics, MethodMetrics, Traffic};
 pub use families::Kind;
-use families::{ByCommand, ByPeer, Command, Gauges, Peer, Request};
+use families::{ByCommand, ByPeer, Command, Gauges, Peer};
 use kv_cluster::Expiry;
 use kv_cluster::protocol::NodeStatus;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
@@ -25,6 +25,7 @@ use raftlab_types::Server;
 use std::time::Duration;
 
 pub use format::Format;
+pub use requests::{RequestKind, RequestOutcome, Requests, Ticket};
 
 /// The content type of [`Metrics::render`].
 pub const CONTENT_TYPE: &str = Format::OpenMetrics.content_type();
@@ -66,22 +67,8 @@ pub struct Metrics {
     /// Time to sync a batch of log entries to disk.
     fsync: Histogram,
     round_trips: ByPeer<Histogram>,
-    requests: Family<Request, Counter>,
-    /// Latency of client reads.
-    read: Histogram,
-    /// Latency of client writes.
-    write: Histogram,
-}
-
-/// The outcome of a client's request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RequestOutcome {
-    /// The request was executed.
-    Done,
-    /// The request was rejected and had no effect.
-    Refused,
-    /// It is unknown whether the request was applied.
-    Unknown,
+    /// The requests of clients, in all protocols.
+    pub requests: Requests,
 }
 
 /// Creates a histogram that starts at 0.1 ms, because fast disks and networks take less than a
@@ -113,15 +100,12 @@ impl Default for Metrics {
             snapshot: Histogram::new(exponential_buckets(0.001, 4.0, 10)),
             fsync: latency_histogram(),
             round_trips: ByPeer::new_with_constructor(latency_histogram),
-            requests: Family::default(),
-            read: latency_histogram(),
-            write: latency_histogram(),
+            requests: Requests::new(&mut registry),
             registry,
         };
         metrics.register_gauges();
         metrics.register_counters();
         metrics.register_durations();
-        metrics.register_requests();
         metrics
     }
 }
@@ -195,28 +179,6 @@ impl Metrics {
             "Round-trip time from the leader to another server, sampled",
             self.round_trips.clone(),
         );
-    }
-
-    fn register_requests(&mut self) {
-        let registry = &mut self.registry;
-        registry.register(
-            "kv_requests",
-            "Client requests, by kind and outcome",
-            self.requests.clone(),
-        );
-        registry.register("kv_read_duration_seconds", "Latency of client reads", self.read.clone());
-        registry.register(
-            "kv_write_duration_seconds",
-            "Latency of client writes",
-            self.write.clone(),
-        );
-    }
-
-    /// Records the response to a client's request.
-    pub fn record_request(&self, kind: Kind, outcome: RequestOutcome, duration: Duration) {
-        self.requests.get_or_create(&Request::new(kind, outcome)).inc();
-        let latencies = if kind == Kind::Get { &self.read } else { &self.write };
-        latencies.observe(duration.as_secs_f64());
     }
 
     /// Records that a command was applied.

@@ -2,7 +2,7 @@
 
 use kv_cluster::Expiry;
 use kv_cluster::protocol::{Disk, Member, NodeStatus};
-use kv_http::metrics::{Format, Kind, Metrics, RequestOutcome};
+use kv_http::metrics::{Format, Kind, Metrics};
 use raftlab_types::KvCall;
 use raftlab_types::{Role, Server};
 use std::collections::BTreeSet;
@@ -52,7 +52,6 @@ pub(crate) fn sample_metrics() -> Metrics {
     metrics.record_fsync(second);
     metrics.record_snapshot(second);
     metrics.record_round_trip(Server(2), second);
-    metrics.record_request(Kind::from_call(&get), RequestOutcome::Done, second);
     metrics.set_certificate_expiry(&Expiry {
         certificate: UNIX_EPOCH + second,
         authority: UNIX_EPOCH + 2 * second,

@@ -23,6 +23,29 @@ const METRICS_PAGE_INTRO: &str = "\
 `GET /metrics` serves these metrics to Prometheus. Those whose names start with `etcd_` or `grpc_` are served only on the
 [etcd port](etcd.md#monitor-it-as-you-would-etcd). `kvserver/metrics/grafana` has a dashboard and alerts.
 
+## Requests
+
+The server that receives a request counts and times it once, in every protocol. A client's retry is another request, and so is each watch
+or renewal on an etcd stream, and each poll of `kv watch`. Health checks, `kv status` and scrapes are not counted.
+
+| label `command` | timed as |
+|---|---|
+| `get`, `txn_read`, `lease_read` | Reads |
+| `put`, `append`, `cas`, `delete`, `txn`, `lease` | Writes |
+| `watch`, `lock`, `auth`, `admin` | Other requests |
+
+| label `answer` | meaning |
+|---|---|
+| `done` | Executed, even if the key or lease was missing, or a condition was false |
+| `refused` | Not executed: there was no leader or no space, or the server was busy or stopping |
+| `unknown` | The write may have been applied |
+| `cancelled` | The client gave up, or its deadline passed |
+| `denied`, `invalid` | The client lacked a login or permission, or its request was wrong |
+
+The alert `RequestsFail` treats `refused`, `unknown` and `cancelled` as failures. It ignores `watch`, `lock` and `admin`.
+
+## All metrics
+
 | metric | type | labels | description |
 |---|---|---|---|
 ";

@@ -306,10 +306,15 @@ impl NodeRpc for Session {
         let action = audited_command.as_ref().map(audit::describe_command);
         let command_to_retry =
             if self.has_unused_credentials(&caller) { Some(command.clone()) } else { None };
+        let is_read = matches!(&command, Command::Do(operation) if operation.only_reads());
         let request = Box::pin(self.node.router.execute_as(&caller, command));
         let result = self.normalize_auth_error(
             audit::record_if_cancelled(&self.client, &caller, action.as_deref(), request).await,
         );
+
+        if is_read && self.has_lost_channel() {
+            self.authorize(Requirement::Login).await?;
+        }
 
         // If authentication was enabled meanwhile, try again with the client's credentials.
         if let Err(NodeError::Auth(_)) = result
@@ -340,9 +345,9 @@ impl NodeRpc for Session {
                 Box::pin(self.node.router.events_as(caller, keys.clone(), from, within_ms)).await;
             let is_denied = matches!(events, Ok(Err(CommandError::Auth(_))));
 
-            // Authorize the client again if its credentials now count, or if it has lost its rights
-            // as a member during the wait.
-            let needs_authorization = (is_denied && may_retry) || self.is_former_member();
+            // Authorize the client again if its credentials now count, or if its connection has
+            // stopped admitting it during the wait.
+            let needs_authorization = (is_denied && may_retry) || self.has_lost_channel();
             if !needs_authorization {
                 return self.normalize_auth_error(events);
             }

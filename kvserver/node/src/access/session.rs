@@ -21,6 +21,7 @@ use kv_cluster::join::{Enrollment, EnrollmentRequest};
 use kv_cluster::protocol::{ClientIdLease, NodeError};
 use kv_cluster::tls::PeerCertificate;
 use kv_cluster::tls::rotation::RotationRequest;
+use kv_http::metrics::{RequestKind, RequestOutcome, Ticket};
 use kv_store::auth::{Auth, AuthError, Caller, Secret};
 use kv_store::{MAX_OPERATIONS, Operation, Requirement, Store};
 use kvclient::protocol::Op;
@@ -122,12 +123,19 @@ impl Session {
         Sessions { node: self.node.clone(), logins: self.logins.clone() }.open(client)
     }
 
+    /// Starts to count and time a request of the client.
+    pub(crate) fn begin_request(&self, kind: RequestKind) -> Ticket<'_> {
+        self.node.router.engine.meter.metrics.requests.begin(kind)
+    }
+
     /// Redeems a join token.
     pub(crate) async fn enroll(
         &self,
         request: &EnrollmentRequest,
     ) -> Result<Enrollment, NodeError> {
+        let ticket = self.begin_request(RequestKind::Admin);
         let enrollment = self.node.issuer.redeem(request).await;
+        ticket.finish(RequestOutcome::of(&enrollment));
         let action = match &enrollment {
             Ok(enrollment) => format!("use a join token for {}", enrollment.server),
             Err(_) => "use a join token".to_owned(),
@@ -182,7 +190,7 @@ impl Session {
         Some(store_server.with_store(f))
     }
 
-    fn with_auth<T>(&self, f: impl FnOnce(&Auth) -> T) -> Option<T> {
+    pub(super) fn with_auth<T>(&self, f: impl FnOnce(&Auth) -> T) -> Option<T> {
         self.with_store(|store| f(store.auth()))
     }
 
@@ -294,19 +302,12 @@ impl Session {
         self.client.credentials.is_some() && self.login.get() != Some(caller)
     }
 
-    /// Returns a function that tells whether a stream that starts now must be ended: its client is
-    /// no longer a member, or authentication has been enabled since, and the client's channel does
-    /// not identify a user or a server.
-    pub(crate) fn identity_loss_check(&self) -> impl Fn() -> bool {
-        let was_enabled = self.is_auth_enabled();
-        let keeps_identity = || match &self.client.channel {
-            Channel::Certificate(name) => {
-                self.with_auth(|auth| auth.users.contains_key(name)) == Some(true)
-            }
-            channel => matches!(channel, Channel::Server | Channel::ServerCertificate(_)),
-        };
-        move || {
-            self.is_former_member() || (!was_enabled && self.is_auth_enabled() && !keeps_identity())
+    /// Whether the client's connection no longer admits it, which the store cannot know: it is a
+    /// former member, or has no certificate although authentication is disabled.
+    pub(super) fn has_lost_channel(&self) -> bool {
+        match self.client.channel {
+            Channel::NoCertificate => !self.is_auth_enabled(),
+            _ => self.is_former_member(),
         }
     }
 

@@ -88,7 +88,7 @@ fn text_response(
 }
 
 fn error_response(error: &Status) -> Response<Body> {
-    let Status { code, text } = error;
+    let Status { code, text, .. } = error;
     json_response(
         code.http_status(),
         &json!({"error": text, "message": text, "code": *code as u16}),
@@ -145,23 +145,25 @@ where
         Some(name) if request.method() == Method::POST => name,
         _ => return error_response(&Status::new(Code::NotFound, "Not Found")),
     };
+    let refuse = |error| error_response(&methods::refuse(&ctx, method, error));
+
     // Refuse browsers. Otherwise any web page could send requests to a server that is running on
     // the visitor's machine.
     if request.headers().contains_key("origin") {
         let message =
             "requests from web pages are not accepted here; use the server's native HTTP API";
-        return error_response(&Status::new(Code::PermissionDenied, message));
+        return refuse(Status::new(Code::PermissionDenied, message));
     }
 
     let needs_leader =
         request.headers().get("grpc-metadata-hasleader").is_some_and(|value| value == "true");
     let timeout = match methods::parse_timeout(request.headers()) {
         Ok(timeout) => timeout,
-        Err(error) => return error_response(&Status::invalid(error.text)),
+        Err(error) => return refuse(Status::invalid(error.text)),
     };
     match read_body(&ctx, request.into_body()).await {
         Ok(body) => respond(ctx, Call { method, needs_leader, timeout }, body).await,
-        Err(error) => error_response(&error),
+        Err(error) => refuse(error),
     }
 }
 

@@ -130,12 +130,15 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
     // Run the call, and end the stream with its status.
     let ctx = ctx.for_request(&head.headers);
     let run_call = async {
+        let method = head.uri.path().trim_start_matches('/');
+        let refuse = |error| methods::refuse(&ctx, method, error);
         let call = Call {
-            method: head.uri.path().trim_start_matches('/'),
+            method,
             needs_leader: head.headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
-            timeout: methods::parse_timeout(&head.headers)?,
+            timeout: methods::parse_timeout(&head.headers).map_err(refuse)?,
         };
-        methods::handle_call(&ctx, &call, Body::new(&ctx, &head, body)?, &mut responses).await
+        let requests = Body::new(&ctx, &head, body).map_err(refuse)?;
+        methods::handle_call(&ctx, &call, requests, &mut responses).await
     };
     let result = run_call.await;
     // Sending fails if the caller has disconnected.
@@ -224,7 +227,7 @@ impl Reply {
             Ok(()) => {
                 trailers.insert(STATUS, STATUS_OK);
             }
-            Err(Status { code, text }) => {
+            Err(Status { code, text, .. }) => {
                 trailers.insert(STATUS, HeaderValue::from(code as u16));
                 trailers.insert("grpc-message", encode_header_value(&text));
             }

@@ -1,8 +1,14 @@
-//! etcd's health checks: `/health`, `/livez` and `/readyz`.
+//! etcd's health checks: `/health`, `/livez`, `/readyz` and gRPC's health service.
 
 use crate::etcd::context::ServerContext;
+use crate::etcd::exchange::ResponseStream;
+use crate::etcd::messages::{HealthCheckRequest, HealthCheckResponse};
+use crate::etcd::status::{Code, Status};
 use http::StatusCode;
 use serde_json::json;
+
+const SERVING: HealthCheckResponse = HealthCheckResponse { status: 1 };
+const NOT_SERVING: HealthCheckResponse = HealthCheckResponse { status: 2 };
 
 #[derive(Clone, Copy)]
 enum Check {
@@ -55,6 +61,34 @@ fn select_checks(path: &str, query: &str) -> Option<Vec<Check>> {
 }
 
 impl ServerContext {
+    /// Like `/livez`, this needs no leader, because probes use it to decide on restarts.
+    pub(crate) fn serving_status(
+        &self,
+        request: &HealthCheckRequest,
+    ) -> Result<HealthCheckResponse, Status> {
+        if !request.service.is_empty() {
+            return Err(Status::new(Code::NotFound, "unknown service"));
+        }
+        Ok(if self.replica().is_ok() { SERVING } else { NOT_SERVING })
+    }
+
+    /// Sends the serving status, and then each change.
+    pub(crate) async fn watch_serving_status(
+        &self,
+        request: &HealthCheckRequest,
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
+        let mut removed = self.session.node.admission.address_book.removed.subscribe();
+        loop {
+            let was_removed = *removed.borrow();
+            responses.send(self.serving_status(request)?).await?;
+            tokio::select! {
+                _ = removed.wait_for(|is_removed| *is_removed != was_removed) => {}
+                () = responses.disconnected() => return Ok(()),
+            }
+        }
+    }
+
     fn has_leader(&self) -> bool {
         self.replica().is_ok_and(|replica| replica.raft().state().leader_id.is_some())
     }

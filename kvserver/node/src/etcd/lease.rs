@@ -17,6 +17,7 @@ use crate::replication::pacer::LARGE_RESULT;
 use crate::secrets::random_bytes;
 use futures::FutureExt;
 use kv_cluster::protocol::{NodeError, NodeRpc};
+use kv_http::metrics::{RequestKind, RequestOutcome};
 use kv_store::auth::Access;
 use kv_store::{Command, CommandError, LeaseId, Requirement};
 use labrpc::context;
@@ -183,7 +184,12 @@ pub(crate) async fn keep_alive(
         // Read the header before the renewal: the lease still exists at this revision, so it can
         // only expire at a later one.
         let header = ctx.current_header();
+        let tickets: Vec<_> =
+            leases.iter().map(|_| ctx.session.begin_request(RequestKind::Lease)).collect();
         let renewal = ctx.session.clone().renew(context(), leases.clone()).await;
+        for ticket in tickets {
+            ticket.finish(RequestOutcome::of(&renewal));
+        }
         let seconds = renewal.map_err(|error| match error {
             NodeError::NoLeader => Status::no_leader(),
             error => error.into(),

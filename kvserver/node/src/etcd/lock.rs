@@ -12,7 +12,7 @@
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair_message;
-use crate::etcd::exchange::{RequestStream, ResponseStream};
+use crate::etcd::exchange::ResponseStream;
 use crate::etcd::lease::NO_LEASE;
 use crate::etcd::messages::{
     CampaignRequest, CampaignResponse, KeyValue, LeaderKey, LeaderRequest, LeaderResponse,
@@ -57,7 +57,7 @@ fn as_service_error(mut error: Status) -> Status {
 }
 
 /// Returns the key range under a name.
-fn queue_keys(name: &[u8]) -> Keys {
+pub(super) fn queue_keys(name: &[u8]) -> Keys {
     Keys::with_prefix(&[name, b"/"].concat())
 }
 
@@ -323,10 +323,9 @@ impl ServerContext {
     /// Streams the current leader's pair, followed by every change.
     pub(crate) async fn observe(
         &self,
-        mut requests: impl RequestStream,
+        name: Bytes,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let LeaderRequest { name } = requests.single_message().await?;
         let mut last_sent: Option<KeyValue> = None;
         loop {
             let Front { revision, holder } = self.read_front(oldest_key(&name)).await?;

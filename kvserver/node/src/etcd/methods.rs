@@ -5,22 +5,25 @@
 //! `ROUTES` maps the paths of the JSON gateway to these names.
 
 use crate::access::audit;
+use crate::etcd::classify::{carries_many_requests, only_reads, request_kind};
 use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::{RequestStream, ResponseStream, unary, unary_uncancellable};
-use crate::etcd::messages::{HealthCheckRequest, HealthCheckResponse};
+use crate::etcd::lock::queue_keys;
+use crate::etcd::messages::{
+    CampaignRequest, CampaignResponse, LeaderRequest, LockRequest, LockResponse,
+};
 use crate::etcd::status::{Code, Status};
 use crate::etcd::{lease, watch};
 use crate::replication::{Machine, Replica};
 use http::{HeaderMap, HeaderName};
 use kv_cluster::protocol::NodeError;
-use kv_http::metrics::{EtcdMetrics, MethodMetrics};
+use kv_http::metrics::{EtcdMetrics, MethodMetrics, RequestKind, RequestOutcome, Ticket};
 use kv_store::Requirement;
-use kv_store::auth::AuthError;
+use kv_store::auth::{Access, AuthError};
 use raftlab_types::Server;
 use std::collections::BTreeMap;
-use std::future::{pending, poll_fn};
+use std::future::pending;
 use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tracing::Instrument;
@@ -61,8 +64,6 @@ pub(crate) fn parse_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Sta
     Ok(Some(unit * count))
 }
 
-const SERVING: HealthCheckResponse = HealthCheckResponse { status: 1 };
-
 /// How long a stream that requires a leader stays open after the leader is lost.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
@@ -79,7 +80,15 @@ impl Drop for CallMetricsGuard<'_> {
     }
 }
 
-/// Handles a call, and records it in the metrics.
+/// Counts a request that fails before it reaches its handler. Returns the error.
+pub(crate) fn refuse(ctx: &ServerContext, method: &str, error: Status) -> Status {
+    if let Some(kind) = request_kind(method) {
+        ctx.session.begin_request(kind).finish(error.outcome);
+    }
+    error
+}
+
+/// Handles a call, and records it in etcd's metrics.
 pub(crate) async fn handle_call(
     ctx: &ServerContext,
     call: &Call<'_>,
@@ -99,16 +108,19 @@ pub(crate) async fn handle_call(
     result
 }
 
-/// Runs a call until its deadline. A call that requires a leader is rejected if there is none.
+/// Counts and times a call, and runs it until its deadline.
 async fn dispatch_with_limits(
     ctx: &ServerContext,
     call: &Call<'_>,
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    if call.needs_leader && ctx.replica()?.raft().state().leader_id.is_none() {
-        return Err(Status::no_leader());
+    if call.needs_leader {
+        require_leader(ctx).map_err(|error| refuse(ctx, call.method, error))?;
     }
+    let has_many_requests = carries_many_requests(call.method);
+    let kind = if has_many_requests { None } else { request_kind(call.method) };
+    let mut ticket = kind.map(|kind| ctx.session.begin_request(kind));
 
     let time_limit = if ignores_deadline(call.method) { None } else { call.timeout };
     let deadline = async {
@@ -122,14 +134,29 @@ async fn dispatch_with_limits(
     // Boxed, to keep unary calls small.
     let interruption = async { Box::pin(stream_interrupted(ctx, call)).await };
 
-    // Pinned here, because `select!` would copy it.
-    let handler = pin!(dispatch(ctx, call.method, requests, responses));
-    tokio::select! {
-        biased;
-        () = deadline => Err(Status::new(Code::DeadlineExceeded, "context deadline exceeded")),
-        error = interruption, if is_streaming(call.method) => Err(error),
-        result = handler => result,
+    let result = {
+        // Pinned here, because `select!` would copy it.
+        let handler = pin!(dispatch(ctx, call.method, &mut ticket, requests, responses));
+        tokio::select! {
+            biased;
+            () = deadline => Err(Status::new(Code::DeadlineExceeded, "context deadline exceeded")),
+            error = interruption, if is_streaming(call.method) => Err(error),
+            result = handler => result,
+        }
+    };
+
+    let outcome = RequestOutcome::of(&result);
+    if let Some(ticket) = ticket {
+        ticket.finish(outcome);
+    } else if has_many_requests && outcome == RequestOutcome::Invalid && ctx.replica().is_ok() {
+        // The stream has ended at a request that could not be decoded.
+        return result.map_err(|error| refuse(ctx, call.method, error));
     }
+    result
+}
+
+fn require_leader(ctx: &ServerContext) -> Result<(), Status> {
+    ctx.replica()?.raft().state().leader_id.map(drop).ok_or_else(Status::no_leader)
 }
 
 /// Whether a method runs past its caller's deadline. Changes of membership and leadership must not
@@ -147,15 +174,9 @@ async fn stream_interrupted(ctx: &ServerContext, call: &Call<'_>) -> Status {
         }
     };
 
-    // End the stream if the caller loses its identity. The check needs no waker, because it is
-    // polled whenever the stream wakes up, before the stream sends or handles anything.
-    let has_lost_identity = ctx.session.identity_loss_check();
-    let identity_change =
-        poll_fn(|_| if has_lost_identity() { Poll::Ready(()) } else { Poll::Pending });
-
     tokio::select! {
         // etcd's clients then log in with the password that they have, and resume the stream.
-        () = identity_change => Status::new(Code::Unavailable, "the caller's rights have changed. Open the stream again"),
+        () = ctx.session.identity_lost() => Status::new(Code::Unavailable, "the caller's rights have changed. Open the stream again"),
         () = leader_loss => Status::no_leader(),
         () = ctx.wait_for_shutdown() => NodeError::Stopping.into(),
     }
@@ -193,9 +214,8 @@ fn method_requirement(
     lacks_certificate: bool,
 ) -> Option<Requirement<'static>> {
     match (service, method) {
-        ("etcdserverpb.Cluster", "MemberList") | ("etcdserverpb.Maintenance", "Alarm") => {
-            Some(Requirement::Login)
-        }
+        ("etcdserverpb.Cluster", "MemberList")
+        | ("etcdserverpb.Maintenance", "Alarm" | "Status") => Some(Requirement::Login),
         (_, "LeaseGrant") => Some(Requirement::Login),
         ("etcdserverpb.Cluster" | "etcdserverpb.Maintenance", _) | (_, "Compact") => {
             Some(Requirement::Root)
@@ -220,6 +240,7 @@ fn audited_action(method: &str) -> Option<&'static str> {
 async fn dispatch(
     ctx: &ServerContext,
     full_name: &str,
+    ticket: &mut Option<Ticket<'_>>,
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
@@ -234,42 +255,51 @@ async fn dispatch(
             ctx.delete(&requests.single_message().await?, responses).await
         }
         ("etcdserverpb.KV", "Txn") => {
-            ctx.transact(&requests.single_message().await?, responses).await
+            let txn = requests.single_message().await?;
+            if let Some(ticket) = ticket
+                && only_reads(&txn)
+            {
+                ticket.kind = RequestKind::TxnRead;
+            }
+            ctx.transact(&txn, responses).await
         }
         // Boxed, because every call would otherwise be as large as the largest one, and is copied
         // several times.
-        _ => Box::pin(dispatch_others(ctx, full_name, requests, responses)).await,
+        _ => Box::pin(dispatch_others(ctx, full_name, ticket, requests, responses)).await,
     }
+}
+
+/// Checks what a method requires regardless of its request.
+async fn authorize_method(ctx: &ServerContext, service: &str, method: &str) -> Result<(), Status> {
+    let requirement = method_requirement(service, method, ctx.session.lacks_certificate());
+    let Some(requirement) = requirement else { return Ok(()) };
+    let caller = ctx.session.authorize(requirement).await.map_err(|error| match error {
+        // Clients log in again when they see this error.
+        NodeError::Auth(AuthError::InvalidToken) => error.into(),
+        // For these methods, etcd passes on its internal errors.
+        NodeError::Auth(error) if service == "etcdserverpb.Maintenance" && method != "Alarm" => {
+            let status = Status::from(error);
+            let text = status.text.replace("etcdserver: ", "auth: ").into();
+            Status { code: Code::Unknown, text, ..status }
+        }
+        error => error.into(),
+    })?;
+    if let Some(action) = audited_action(method) {
+        audit::record_start(&ctx.session.client, &caller, action);
+    }
+    Ok(())
 }
 
 /// Checks what a method requires of its caller, and runs it.
 async fn dispatch_others(
     ctx: &ServerContext,
     full_name: &str,
+    ticket: &mut Option<Ticket<'_>>,
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     let (service, method) = full_name.split_once('/').unwrap_or_default();
-    if let Some(requirement) = method_requirement(service, method, ctx.session.lacks_certificate())
-    {
-        let caller = ctx.session.authorize(requirement).await.map_err(|error| match error {
-            // Clients log in again when they see this error.
-            NodeError::Auth(AuthError::InvalidToken) => error.into(),
-            // For these methods, etcd passes on its internal errors.
-            NodeError::Auth(error)
-                if service == "etcdserverpb.Maintenance" && method != "Alarm" =>
-            {
-                Status::new(
-                    Code::Unknown,
-                    Status::from(error).text.replace("etcdserver: ", "auth: "),
-                )
-            }
-            error => error.into(),
-        })?;
-        if let Some(action) = audited_action(method) {
-            audit::record_start(&ctx.session.client, &caller, action);
-        }
-    }
+    authorize_method(ctx, service, method).await?;
 
     // Passes the request to a method of the context, by way of `unary` or `unary_uncancellable`.
     macro_rules! call {
@@ -292,12 +322,14 @@ async fn dispatch_others(
         ("etcdserverpb.Lease", "LeaseLeases") => {
             ctx.leases(&requests.single_message().await?, responses).await
         }
-        ("v3lockpb.Lock", "Lock") => call!(unary, lock),
+        ("v3lockpb.Lock", "Lock") => call!(unary, authorized_lock),
         ("v3lockpb.Lock", "Unlock") => call!(unary, unlock),
-        ("v3electionpb.Election", "Campaign") => call!(unary, campaign),
+        ("v3electionpb.Election", "Campaign") => call!(unary, authorized_campaign),
         ("v3electionpb.Election", "Proclaim") => call!(unary, proclaim),
         ("v3electionpb.Election", "Leader") => call!(unary, leader),
-        ("v3electionpb.Election", "Observe") => ctx.observe(requests, responses).await,
+        ("v3electionpb.Election", "Observe") => {
+            ctx.authorized_observe(requests.single_message().await?, ticket, responses).await
+        }
         ("v3electionpb.Election", "Resign") => call!(unary, resign),
         ("etcdserverpb.Cluster", "MemberList") => call!(unary, list_members),
         ("etcdserverpb.Cluster", "MemberAdd") => call!(unary_uncancellable, add_member),
@@ -310,20 +342,19 @@ async fn dispatch_others(
         ("etcdserverpb.Maintenance", "Hash") => call!(unary, hash),
         ("etcdserverpb.Maintenance", "HashKV") => call!(unary, hash_kv),
         ("etcdserverpb.Maintenance", "MoveLeader") => call!(unary_uncancellable, move_leader),
-        ("etcdserverpb.Maintenance", "Snapshot") => ctx.stream_snapshot(responses).await,
+        ("etcdserverpb.Maintenance", "Snapshot") => {
+            ctx.session.while_authorized(Requirement::Root, ctx.stream_snapshot(responses)).await
+        }
         ("etcdserverpb.Maintenance", "Downgrade") => Err(Status::unsupported(
             "there is no etcd 3.4 format to downgrade to; restart the servers with their earlier \
              version, one at a time",
         )),
         ("etcdserverpb.Auth", _) => ctx.auth(method, requests, responses).await,
         ("grpc.health.v1.Health", "Check") => {
-            unary(requests, responses, async |health| check_health(&health)).await
+            unary(requests, responses, async |health| ctx.serving_status(&health)).await
         }
         ("grpc.health.v1.Health", "Watch") => {
-            let health: HealthCheckRequest = requests.single_message().await?;
-            responses.send(check_health(&health)?).await?;
-            responses.disconnected().await;
-            Ok(())
+            ctx.watch_serving_status(&requests.single_message().await?, responses).await
         }
         _ => Err(Status::new(
             Code::Unimplemented,
@@ -332,11 +363,38 @@ async fn dispatch_others(
     }
 }
 
-fn check_health(health: &HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
-    if health.service.is_empty() {
-        Ok(SERVING)
-    } else {
-        Err(Status::new(Code::NotFound, "unknown service"))
+/// The calls that wait on the queue of a lock or an election.
+impl ServerContext {
+    async fn authorized_lock(&self, lock: &LockRequest) -> Result<LockResponse, Status> {
+        let keys = queue_keys(&lock.name);
+        let requirement = Requirement::Keys(Access::ReadWrite, &keys);
+        self.session.while_authorized(requirement, self.lock(lock)).await
+    }
+
+    async fn authorized_campaign(
+        &self,
+        campaign: &CampaignRequest,
+    ) -> Result<CampaignResponse, Status> {
+        let keys = queue_keys(&campaign.name);
+        let requirement = Requirement::Keys(Access::ReadWrite, &keys);
+        self.session.while_authorized(requirement, self.campaign(campaign)).await
+    }
+
+    /// Like a watch, the call is counted as soon as it has started.
+    async fn authorized_observe(
+        &self,
+        LeaderRequest { name }: LeaderRequest,
+        ticket: &mut Option<Ticket<'_>>,
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
+        let keys = queue_keys(&name);
+        let observe = async {
+            if let Some(ticket) = ticket.take() {
+                ticket.finish(RequestOutcome::Done);
+            }
+            self.observe(name, responses).await
+        };
+        self.session.while_authorized(Requirement::Keys(Access::Read, &keys), observe).await
     }
 }
 

@@ -18,6 +18,7 @@
 
 mod auth;
 mod authority;
+mod classify;
 mod context;
 mod convert;
 mod encoded;

@@ -3,6 +3,7 @@
 
 use http::StatusCode;
 use kv_cluster::protocol::NodeError;
+use kv_http::metrics::RequestOutcome;
 use kv_store::CommandError;
 use kv_store::auth::AuthError;
 use std::borrow::Cow;
@@ -49,11 +50,21 @@ impl Code {
 pub(crate) struct Status {
     pub(crate) code: Code,
     pub(crate) text: Cow<'static, str>,
+    /// How the call is counted. etcd uses some codes for both clients' and servers' faults.
+    pub(crate) outcome: RequestOutcome,
 }
 
 impl Status {
     pub(crate) fn new(code: Code, text: impl Into<Cow<'static, str>>) -> Status {
-        Status { code, text: text.into() }
+        let outcome = match code {
+            Code::Canceled | Code::DeadlineExceeded => RequestOutcome::Cancelled,
+            // `Unknown` is the code of negative answers, such as `election: no leader`.
+            Code::NotFound | Code::Unknown => RequestOutcome::Done,
+            Code::PermissionDenied | Code::Unauthenticated => RequestOutcome::Denied,
+            Code::Unavailable => RequestOutcome::Refused,
+            _ => RequestOutcome::Invalid,
+        };
+        Status { code, text: text.into(), outcome }
     }
 
     pub(crate) fn invalid(text: impl Into<Cow<'static, str>>) -> Status {
@@ -66,8 +77,7 @@ impl Status {
         Status::new(Code::Unimplemented, text)
     }
 
-    /// The error for a caller that is gone. Nobody receives it, but the metrics must not count it
-    /// as a failure.
+    /// The error for a caller that is gone. Nobody receives it, but the metrics count it.
     pub(crate) fn disconnected() -> Status {
         Status::new(Code::Canceled, "the caller has disconnected")
     }
@@ -78,8 +88,15 @@ impl Status {
     }
 }
 
+impl From<&Status> for RequestOutcome {
+    fn from(status: &Status) -> RequestOutcome {
+        status.outcome
+    }
+}
+
 impl From<CommandError> for Status {
     fn from(error: CommandError) -> Status {
+        let outcome = RequestOutcome::from(&error);
         let (code, text) = match error {
             CommandError::NoKey => (Code::InvalidArgument, "etcdserver: key is not provided"),
             CommandError::NothingToKeep => (Code::InvalidArgument, "etcdserver: key not found"),
@@ -101,12 +118,13 @@ impl From<CommandError> for Status {
             }
             CommandError::Auth(error) => return error.into(),
         };
-        Status::new(code, text)
+        Status { code, text: text.into(), outcome }
     }
 }
 
 impl From<NodeError> for Status {
     fn from(error: NodeError) -> Status {
+        let outcome = RequestOutcome::from(&error);
         let (code, text) = match error {
             NodeError::NoLeader => (Code::Unavailable, "etcdserver: request timed out"),
             NodeError::Unknown => (
@@ -126,7 +144,7 @@ impl From<NodeError> for Status {
                 return Status::new(Code::FailedPrecondition, error.to_string());
             }
         };
-        Status::new(code, text)
+        Status { code, text: text.into(), outcome }
     }
 }
 
@@ -134,6 +152,7 @@ impl From<AuthError> for Status {
     fn from(error: AuthError) -> Status {
         use Code::{FailedPrecondition, InvalidArgument};
 
+        let outcome = RequestOutcome::from(&error);
         let (code, text) = match error {
             AuthError::LoginRequired | AuthError::EmptyUser => {
                 (InvalidArgument, "user name is empty")
@@ -163,15 +182,16 @@ impl From<AuthError> for Status {
             }
             AuthError::NoPassword => {
                 let text = "auth: authentication failed, password was given for no password user";
-                return Status::new(Code::Unknown, text);
+                return Status { code: Code::Unknown, text: text.into(), outcome };
             }
             AuthError::PasswordTooLong => {
-                return Status::new(Code::Unknown, "bcrypt: password length exceeds 72 bytes");
+                let text = "bcrypt: password length exceeds 72 bytes";
+                return Status { code: Code::Unknown, text: text.into(), outcome };
             }
             AuthError::CertificateRequired => {
                 return Status::new(Code::Unauthenticated, error.to_string());
             }
         };
-        Status::new(code, format!("etcdserver: {text}"))
+        Status { code, text: format!("etcdserver: {text}").into(), outcome }
     }
 }

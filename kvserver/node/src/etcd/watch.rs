@@ -32,7 +32,7 @@ use crate::requests::node_machine::NodeMachine;
 use crate::requests::results::too_many_events;
 use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
-use kv_http::metrics::{Counted, EtcdMetrics};
+use kv_http::metrics::{Counted, EtcdMetrics, RequestKind, RequestOutcome};
 use kv_store::auth::{Access, Caller};
 use kv_store::{CommandError, Event, Keys, Requirement, Revision, Store};
 use prost::Message;
@@ -267,7 +267,10 @@ impl Stream<'_> {
 
     async fn handle_request(&mut self, request: WatchRequest) -> Result<(), Status> {
         if let Some(create) = request.create_request {
-            self.create(create).await?;
+            let ticket = self.ctx.session.begin_request(RequestKind::Watch);
+            let outcome = self.create(create).await;
+            ticket.finish(outcome.as_ref().map_or_else(Into::into, |outcome| *outcome));
+            outcome?;
         }
 
         if let Some(cancel) = request.cancel_request
@@ -316,7 +319,7 @@ impl Stream<'_> {
     }
 
     /// Starts a watch and confirms it, or tells the caller why it is refused.
-    async fn create(&mut self, create: WatchCreateRequest) -> Result<(), Status> {
+    async fn create(&mut self, create: WatchCreateRequest) -> Result<RequestOutcome, Status> {
         if create.start_revision <= 0 && self.ctx.replica()?.raft().state().leader_id.is_some() {
             // Start after the latest write in the cluster. Without a leader, start after the latest
             // one that this server has seen, as etcd always does: the watch then misses nothing
@@ -332,8 +335,11 @@ impl Stream<'_> {
         let keys = convert::parse_keys(start_key, &create.range_end);
 
         // Check the caller's permission, and then the request.
-        let checked = match self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await
-        {
+        let authorization =
+            self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await;
+        let outcome_if_refused =
+            authorization.as_ref().err().map_or(RequestOutcome::Invalid, Into::into);
+        let checked = match authorization {
             Err(NodeError::Auth(error))
                 if error.needs_login() && self.ctx.session.lacks_certificate() =>
             {
@@ -355,7 +361,7 @@ impl Stream<'_> {
                     ..WatchResponse::default()
                 };
                 self.send(WatchResponse { created: true, canceled: true, ..refusal }).await;
-                return Ok(());
+                return Ok(outcome_if_refused);
             }
         };
 
@@ -377,7 +383,7 @@ impl Stream<'_> {
         let group = self.join(id, create, keys, caller, from).await;
         let _counted = Counted::new(&metrics(self.ctx).watchers, 1);
         self.watches.insert(id, Watch { group, _counted });
-        Ok(())
+        Ok(RequestOutcome::Done)
     }
 
     /// Checks the revision, range and ID of a new watch. The error is the reason for cancelling it.
@@ -463,7 +469,7 @@ impl Stream<'_> {
 /// Returns the reason for cancelling a watch as Go prints it. etcd's client compares the text to
 /// decide whether to log in again.
 fn denial_reason(error: impl Into<Status>) -> String {
-    let Status { code, text } = error.into();
+    let Status { code, text, .. } = error.into();
     format!("rpc error: code = {code:?} desc = {text}")
 }
 

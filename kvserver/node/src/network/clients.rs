@@ -2,6 +2,7 @@
 //! handler per service. Each client gets a handler with its own session, which checks its
 //! permissions.
 
+use crate::access::gate::Gate;
 use crate::access::session::{ClientVersion, Sessions};
 use crate::requests::message_size::MAX_MESSAGE_BYTES;
 use kv_cluster::auth::Client;
@@ -16,10 +17,7 @@ use labrpc::{Host, LocalBoxFuture, ServiceHandler};
 use serde::{Serialize, de::DeserializeOwned};
 use std::io;
 use std::rc::Rc;
-use tarpc::context::Context;
 use tarpc::server::Serve;
-use tarpc::{RequestName, ServerError};
-use tracing::Instrument;
 
 /// Handles a stream after the handshake until it ends.
 pub(crate) type ConnectionHandler =
@@ -34,24 +32,6 @@ where
 {
     let handler = ServiceHandler::new(host.recorder().node(), host.recorder().stamps(), service);
     Box::new(move |stream, peer| Box::pin(answer(stream, MAX_MESSAGE_BYTES, handler.to(peer))))
-}
-
-/// Wraps a service so that each request runs in a `tracing` span with its method's name.
-#[derive(Clone)]
-struct InstrumentedService<S>(S);
-
-impl<S: Serve> Serve for InstrumentedService<S> {
-    type Req = S::Req;
-    type Resp = S::Resp;
-
-    fn serve(
-        self,
-        context: Context,
-        request: S::Req,
-    ) -> impl Future<Output = Result<S::Resp, ServerError>> {
-        let span = tracing::debug_span!("request", method = request.name());
-        self.0.serve(context, request).instrument(span)
-    }
 }
 
 /// The services for callers that are not servers.
@@ -72,9 +52,9 @@ impl Clients {
         match purpose {
             Purpose::Kv => handler(
                 &*self.host,
-                InstrumentedService(KvService::new(self.host.clone(), session).serve()),
+                Gate::new(session, |session| KvService::new(self.host.clone(), session).serve()),
             ),
-            _ => handler(&*self.host, InstrumentedService(NodeRpc::serve(session))),
+            _ => handler(&*self.host, Gate::new(session, NodeRpc::serve)),
         }
     }
 
@@ -96,6 +76,6 @@ impl Clients {
             let node = &self.sessions.node;
             reply.extend(trace::encode_header(node.admission.trace_header(&node.settings.cluster)));
         }
-        Some((reply, handler(&*self.host, InstrumentedService(NodeRpc::serve(session)))))
+        Some((reply, handler(&*self.host, Gate::new(session, NodeRpc::serve))))
     }
 }

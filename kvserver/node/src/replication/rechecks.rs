@@ -41,10 +41,10 @@ impl Rechecks {
     pub(crate) fn affected_by(&self, change: &AuthChange, auth: &Auth) -> Vec<UserName> {
         let names = self.by_user.keys();
         match change {
-            AuthChange::Enable { .. } => names.cloned().collect(),
+            // With TLS, a password is enough only while authentication is enabled.
+            AuthChange::Enable { .. } | AuthChange::Disable => names.cloned().collect(),
             _ if !auth.enabled => Vec::new(),
-            AuthChange::Disable
-            | AuthChange::AddUser { .. }
+            AuthChange::AddUser { .. }
             | AuthChange::AddRole { .. }
             | AuthChange::GrantRole { .. } => Vec::new(),
             AuthChange::DeleteUser { user }

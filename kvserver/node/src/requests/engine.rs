@@ -1,25 +1,22 @@
-//! The entry point for key/value requests: refuses writes while the disk is nearly full, passes the
-//! rest to the service that this server runs, and records their metrics.
+//! The entry point for key/value requests: refuses writes while the disk is nearly full, and passes
+//! the rest to the service that this server runs.
 //!
 //! That service is either the versioned store or the lab service, which students write in lab 3. A
 //! cluster keeps its initial service until it [migrates to the
 //! store](crate::membership::migration).
 
-use crate::replication::RequestError;
 use crate::requests::capacity::Capacity;
 use crate::requests::store_server::StoreServer;
 use crate::storage::data_view::DataView;
 use crate::storage::meter::Meter;
-use kv_http::metrics::{Kind, RequestOutcome};
 use kv_store::auth::Caller;
-use kvclient::protocol::{KvCall, KvOutcome, Refusal, Request, Response, Status};
+use kvclient::protocol::{KvCall, Refusal, Request, Response, Status};
 use kvclient::remote::Handlers;
 use kvserver::KvServer;
 use raft::Raft;
 use raft::core::{Index, Server};
 use raft_wal::Wal;
 use std::rc::Rc;
-use tokio::time::Instant;
 
 /// The two services that a server can run on Raft.
 #[derive(Clone)]
@@ -112,7 +109,7 @@ impl Engine {
 
     /// Whether the leader's disk has no space for the request. Deletions are accepted, because they
     /// free space.
-    fn lacks_space(&self, request: &Request) -> bool {
+    pub(super) fn lacks_space(&self, request: &Request) -> bool {
         let needs_space = !matches!(request.call, KvCall::Get { .. } | KvCall::Delete { .. });
         let is_space_low = if self.meter.is_leader.get() {
             self.wal.space().low
@@ -122,42 +119,13 @@ impl Engine {
         needs_space && is_space_low
     }
 
-    /// Executes a store operation and records its metrics. Returns `None` if too many operations
-    /// are in progress or the leader's disk is full.
-    pub(crate) async fn run_metered(
-        &self,
-        request: &Request,
-        operation: impl Future<Output = Option<Result<KvOutcome, RequestError>>>,
-    ) -> Option<Result<KvOutcome, RequestError>> {
-        let started_at = Instant::now();
-        let kind = Kind::from_call(&request.call);
-        let result = if self.lacks_space(request) { None } else { operation.await };
-        let outcome = match &result {
-            Some(Ok(_)) => RequestOutcome::Done,
-            Some(Err(RequestError::Unknown)) => RequestOutcome::Unknown,
-            _ => RequestOutcome::Refused,
-        };
-        self.meter.metrics.record_request(kind, outcome, started_at.elapsed());
-        result
-    }
-
     /// Handles a client's request.
     pub(crate) async fn request_as(&self, caller: &Caller, request: Request) -> Response {
-        let started_at = Instant::now();
-        let kind = Kind::from_call(&request.call);
-        let response = match &self.backend {
+        match &self.backend {
             _ if self.lacks_space(&request) => self.refuse(&request, None, Refusal::Busy),
             Backend::Store(server) => server.request(caller, request).await,
             Backend::Lab(server) => server.request(request).await,
-        };
-
-        let outcome = match &response {
-            Response::Done(_) => RequestOutcome::Done,
-            Response::Refused { taken: false, .. } => RequestOutcome::Refused,
-            Response::Refused { taken: true, .. } => RequestOutcome::Unknown,
-        };
-        self.meter.metrics.record_request(kind, outcome, started_at.elapsed());
-        response
+        }
     }
 }
 

@@ -184,14 +184,14 @@ async fn operate_store(
     caller: &Caller,
     call: KvCall,
 ) -> Result<OperationResult, NodeError> {
-    // The size check and the metrics take a whole request. Its operation ID is a placeholder.
+    // The checks take a whole request. Its operation ID is a placeholder.
     let request = Request { op: Op { client_id: 0, op_id: 0 }, call };
     request.check_size().map_err(|error| NodeError::TooLarge(error.to_string()))?;
 
-    let Some(result) = engine
-        .run_metered(&request, store.operate(caller, request.call.clone(), OPERATION_TIMEOUT))
-        .await
-    else {
+    if engine.lacks_space(&request) {
+        return Err(store.rejection_error());
+    }
+    let Some(result) = store.operate(caller, request.call.clone(), OPERATION_TIMEOUT).await else {
         return Err(store.rejection_error());
     };
     let outcome = result.map_err(to_client_error)?;

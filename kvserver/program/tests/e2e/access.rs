@@ -1,4 +1,5 @@
-//! Walks through every route and call without a login, with too few rights, and with enough.
+//! Walks through every route and call without a login, with too few rights, and with enough. Each
+//! attempt must be counted and timed once.
 //!
 //! `KEY` stands for a key, `KEY64` for the same in base64. A refusal must be the same whether or
 //! not that key exists.
@@ -11,7 +12,7 @@ use kv_cluster::protocol::{ClientIdLease, Consistency::Strong};
 use kv_cluster::tls::rotation::RotationRequest;
 use kv_store::auth::Secret;
 use kv_store::{Command, Delete, Keys, Operation, Read as ReadKeys};
-use kv_testing::{Cluster, block_on, wait_until};
+use kv_testing::{Cluster, RequestCounts, block_on, wait_until};
 use kvclient::Patience;
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome, Server};
@@ -71,7 +72,7 @@ const ETCD_REQUESTS: &[(Permission, &str, &str)] = &[
     (Key, "election/resign", r#"{"leader":{"key":"KEY64","rev":1}}"#),
     (Login, "cluster/member/list", "{}"), (Root, "cluster/member/add", "{}"), (Root, "cluster/member/remove", "{}"),
     (Root, "cluster/member/update", "{}"), (Root, "cluster/member/promote", "{}"),
-    (Login, "maintenance/alarm", "{}"), (Root, "maintenance/alarm", r#"{"action":2}"#), (Root, "maintenance/status", "{}"),
+    (Login, "maintenance/alarm", "{}"), (Root, "maintenance/alarm", r#"{"action":2}"#), (Login, "maintenance/status", "{}"),
     (Root, "maintenance/defragment", "{}"), (Root, "maintenance/hash", "{}"), (Root, "maintenance/hashkv", "{}"),
     (Root, "maintenance/snapshot", "{}"), (Root, "maintenance/transfer-leadership", "{}"), (Root, "maintenance/downgrade", "{}"),
     (Nothing, "auth/authenticate", r#"{"name":"eve","password":"eve-secret"}"#), (Root, "auth/status", "{}"), (Root, "auth/enable", "{}"),
@@ -239,6 +240,17 @@ impl AuthServer {
         );
     }
 
+    /// Sends a request. Also returns what the server has counted meanwhile.
+    fn count<T>(&self, send: impl FnOnce() -> T) -> (T, Vec<String>) {
+        let counts = || {
+            let metrics = Request::new("GET", "/metrics").send(self.http).expect("it responds");
+            RequestCounts::parse(&metrics.body)
+        };
+        let before = counts();
+        let response = send();
+        (response, counts().since(&before))
+    }
+
     /// Sends one request as each kind of caller.
     fn check(&self, required: Permission, name: &str, send: impl Fn(&str, &str) -> String) {
         const REFUSALS: [&str; 6] = [
@@ -251,7 +263,9 @@ impl AuthServer {
         ];
         let is_refusal = |response: &str| REFUSALS.iter().any(|text| response.contains(text));
         for (user, granted) in [("", Nothing), ("eve", Login), ("ann", Key), ("root", Root)] {
-            let response = send(user, "web/a");
+            let (response, counted) = self.count(|| send(user, "web/a"));
+            let is_counted = required != Nothing || name == "auth/authenticate";
+            assert_eq!(counted.len(), if is_counted { 2 } else { 0 }, "{name}: {counted:?}");
             if granted as u8 >= required as u8 {
                 // For root, an empty name is just an invalid argument.
                 assert!(
@@ -261,6 +275,7 @@ impl AuthServer {
                 break;
             }
             assert!(is_refusal(&response), "{name} as {user:?}: {response}");
+            assert!(counted[0].ends_with("denied"), "{name} as {user:?}: {counted:?}");
             assert_eq!(response, send(user, "web/missing"), "{name} as {user:?}");
         }
         self.reset();
@@ -276,11 +291,47 @@ fn access_is_checked_on_every_interface() {
     let mut server = AuthServer::start();
     every_call_reports_an_invalid_token_as_etcd_does(&server);
     watch_ends_when_permission_or_password_changes(&server);
+    http_requests_are_counted_by_kind(&server);
+    every_grpc_method_is_counted(&server);
     every_request_needs_its_permission(&server);
     server.restart();
     old_password_retries_do_not_block_a_valid_login(&server);
     server.restart();
     failed_logins_are_throttled_per_user(&server);
+}
+
+fn http_requests_are_counted_by_kind(server: &AuthServer) {
+    for (request, body, expected) in [
+        ("GET /kv/missing", "", "get done, timed as read"),
+        ("GET /kv/a?consistency=weak", "", "get invalid, timed as read"),
+        ("PUT /kv/a", "1", "put done, timed as write"),
+        ("PUT /kv/a", "{", "put invalid, timed as write"),
+        ("PUT /kv/a", r#"{"append":"1"}"#, "append done, timed as write"),
+        ("PUT /kv/a", r#"{"value":"1","if":null}"#, "cas done, timed as write"),
+        ("DELETE /kv/a", "", "delete done, timed as write"),
+        ("POST /txn", r#"{"then":[{"get":{"key":"a"}}]}"#, "txn_read done, timed as read"),
+        ("POST /txn", r#"{"then":[{"delete":{"key":"a"}}]}"#, "txn done, timed as write"),
+        ("GET /leases/7", "", "lease_read done, timed as read"),
+        ("POST /leases/7", "", "lease done, timed as write"),
+    ] {
+        let (_, counted) = server.count(|| send(server.http, "root", request, body));
+        assert_eq!(counted.join(", "), expected, "{request} {body}");
+    }
+}
+
+fn every_grpc_method_is_counted(server: &AuthServer) {
+    let source = include_str!("../../../node/src/etcd/methods.rs");
+    let (_, routes) = source.split_once("const ROUTES").expect("the routes");
+    for method in routes.split('"').filter(|text| text.contains("pb.") && text.contains('/')) {
+        let call = async {
+            let mut call = kv_testing::etcd::Client::connect(server.etcd).await.open(method).await;
+            // An empty field 1 creates a watch. To other methods, it is empty or malformed.
+            call.send_body(vec![0, 0, 0, 0, 2, 0x0a, 0]);
+            call.next::<()>().await
+        };
+        let (response, counted) = server.count(|| block_on(call));
+        assert_eq!(counted.len(), 2, "{method}: {response:?}, {counted:?}");
+    }
 }
 
 fn every_request_needs_its_permission(server: &AuthServer) {

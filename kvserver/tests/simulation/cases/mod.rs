@@ -32,9 +32,11 @@ mod leases;
 mod limits;
 mod lost;
 mod members;
+mod metrics;
 mod migration;
 mod requests;
 mod restored;
+mod revocation;
 mod rights;
 mod servers;
 mod services;
@@ -61,8 +63,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         limits::CASES,
         lost::CASES,
         members::CASES,
+        metrics::CASES,
         migration::CASES,
         restored::CASES,
+        revocation::CASES,
         rights::CASES,
         services::CASES,
         users::CASES,

@@ -437,6 +437,7 @@ async fn compare_responses(servers: &Cluster, etcd: &Etcd, seed: u64) {
     assert!(events > 1_000);
 }
 
+/// `Status` is exempt: etcd 3.5.30 demands the role `root` for it, a regression that 3.5.32 fixed.
 #[test]
 #[ignore = "needs etcd: cargo test -p kv-node -- --ignored etcd"]
 fn permissions_match_etcd() {

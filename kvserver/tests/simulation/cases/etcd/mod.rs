@@ -3,6 +3,7 @@
 mod calls;
 mod documented;
 mod grpc;
+mod health;
 mod locks;
 mod logins;
 mod maintenance;
@@ -41,6 +42,7 @@ pub(super) fn cases() -> Vec<Scenario> {
         documented::CASES,
         grpc::CASES,
         locks::CASES,
+        health::CASES,
         logins::CASES,
         maintenance::CASES,
         operations::CASES,

@@ -1,0 +1,170 @@
+//! Open streams and waiting calls end when their client loses its access.
+
+use super::Servers;
+use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
+use kv_cluster::tls::ANY_SERVER;
+use kv_cluster::{Cluster, Options};
+use kv_node::etcd::messages::*;
+use kv_store::auth::{Access, AuthChange, Permission, Secret};
+use kv_store::{Command, Keys};
+use kv_testing::etcd::{Client, Stream};
+use labrpc::{context, system};
+use scenario::Scenario;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+pub(super) const CASES: &[Scenario] = &[
+    case!(3, streams_end_when_their_user_loses_access),
+    case!(3, streams_without_a_certificate_end_when_authentication_is_disabled),
+    case!(3, a_waiting_lock_ends_when_its_user_may_no_longer_write),
+];
+
+const SECOND: Duration = Duration::from_secs(1);
+const LOCK: &str = "v3lockpb.Lock/Lock";
+
+/// The name of the user, and of her role.
+fn ann() -> String {
+    "ann".to_owned()
+}
+
+fn grant(access: Access) -> AuthChange {
+    let permission = Permission { access, keys: Keys::with_prefix(b"l/") };
+    AuthChange::GrantPermission { role: ann(), permission }
+}
+
+async fn change(servers: &Servers, change: AuthChange) {
+    // Adding a user or role that exists fails, and does no harm.
+    let _ = servers.node(1).auth(context(), AuthRequest::Change(change)).await;
+}
+
+/// A client of s2 that has ann's password, but no certificate.
+struct Ann {
+    native: Cluster,
+    etcd: Client,
+    token: String,
+}
+
+impl Ann {
+    /// Sets up the users, and takes the lock `l` with lease 1.
+    async fn log_in(servers: &Servers) -> Ann {
+        let root = || "root".to_owned();
+        let hash = bcrypt::hash_with_salt("secret", 4, [0; 16]).expect("a valid cost").to_string();
+        for step in [
+            AuthChange::AddUser { user: root(), hash: None },
+            AuthChange::GrantRole { user: root(), role: root() },
+            AuthChange::DeleteUser { user: ann() },
+            AuthChange::AddUser { user: ann(), hash: Some(Secret(hash.as_str().into())) },
+            AuthChange::AddRole { role: ann() },
+            AuthChange::GrantRole { user: ann(), role: ann() },
+            grant(Access::ReadWrite),
+            AuthChange::Enable { token_key: Secret::default() },
+        ] {
+            change(servers, step).await;
+        }
+        for lease in 1..=3 {
+            let _ = servers.node(2).execute(context(), Command::grant(lease, 600)).await;
+        }
+
+        let tls = servers.use_tls().client(None);
+        let (socket, _) = system::connect("host2:2379").await.expect("the server is listening");
+        let stream = tls.connect(socket, ANY_SERVER).await.expect("no certificate is needed");
+        let etcd = Client::over(Box::new(stream)).await.expect("the server supports HTTP/2");
+        let credentials = Some(Credentials::Password(ann(), Secret("secret".to_owned())));
+        let options = Options { tls: Some(tls), credentials, ..Options::default() };
+        let native = Cluster::new(vec![servers.address(2)], options);
+        let login = native.nodes()[0].1.auth(context(), AuthRequest::Login).await;
+        let Ok(Ok(AuthResponse::Token(Secret(token)))) = login else { panic!("{login:?}") };
+
+        let ann = Ann { native, etcd, token };
+        ann.open(LOCK, &LockRequest { name: "l".into(), lease: 1 }).await;
+        ann
+    }
+
+    /// Starts a call, and skips its first response, if any.
+    async fn open(&self, method: &str, request: &impl prost::Message) -> Stream {
+        let mut stream = self.etcd.open_with(method, &[("token", &self.token)]).await;
+        stream.send_message(request);
+        let first = timeout(SECOND / 2, stream.next::<()>()).await;
+        assert!(!matches!(first, Ok(Err(_))), "{method}: {first:?}");
+        stream
+    }
+
+    async fn wait_in_queue(&self) -> [Stream; 2] {
+        let campaign = CampaignRequest { name: "l".into(), lease: 3, value: "v".into() };
+        [
+            self.open(LOCK, &LockRequest { name: "l".into(), lease: 2 }).await,
+            self.open("v3electionpb.Election/Campaign", &campaign).await,
+        ]
+    }
+}
+
+async fn assert_fail(streams: impl IntoIterator<Item = Stream>, cause: &AuthChange) {
+    for (index, mut stream) in streams.into_iter().enumerate() {
+        let response = timeout(SECOND, stream.next::<()>()).await;
+        assert!(matches!(response, Ok(Err(_))), "stream {index} after {cause:?}: {response:?}");
+    }
+}
+
+async fn check_streams_end(servers: &Servers, cause: AuthChange) {
+    let ann = Ann::log_in(servers).await;
+    let [lock, campaign] = ann.wait_in_queue().await;
+    let observe =
+        ann.open("v3electionpb.Election/Observe", &LeaderRequest { name: "l".into() }).await;
+    let renewal = LeaseKeepAliveRequest { ID: 1 };
+    let mut renewals = ann.open("etcdserverpb.Lease/LeaseKeepAlive", &renewal).await;
+    let create = WatchCreateRequest { key: "l/key".into(), ..Default::default() };
+    let request = WatchRequest { create_request: Some(create), ..Default::default() };
+    let mut watch = ann.open("etcdserverpb.Watch/Watch", &request).await;
+
+    // HTTP's watches use the same call as this one.
+    let poll = ann.native.nodes()[0].1.events(context(), Keys::One("l/key".into()), None, 4_000);
+    let headers = [("authorization", ann.token.as_str())];
+    let gateway = ann.etcd.http("/v3/election/observe", &headers, r#"{"name":"bA=="}"#);
+    let revoke = async {
+        sleep(SECOND).await;
+        change(servers, cause.clone()).await;
+        servers.put("l/key").await;
+    };
+    let (polled, observed, ()) = futures::join!(poll, timeout(5 * SECOND, gateway), revoke);
+    assert!(matches!(polled, Ok(Err(_))), "{cause:?}: {polled:?}");
+    assert!(observed.is_ok_and(|(_, lines)| lines.contains("error")), "{cause:?}");
+    if let Ok(Some(response)) = watch.next::<WatchResponse>().await {
+        assert!(response.canceled && response.events.is_empty(), "{cause:?}: {response:?}");
+    }
+    renewals.send_message(&renewal);
+    assert_fail([lock, campaign, observe, renewals], &cause).await;
+}
+
+async fn streams_end_when_their_user_loses_access(servers: &Servers) {
+    servers.use_tls();
+    servers.start().await;
+    for cause in [
+        AuthChange::DeleteUser { user: ann() },
+        AuthChange::SetPassword { user: ann(), hash: Secret("other".into()) },
+        AuthChange::RevokeRole { user: ann(), role: ann() },
+        AuthChange::DeleteRole { role: ann() },
+        AuthChange::RevokePermission { role: ann(), keys: Keys::with_prefix(b"l/") },
+    ] {
+        check_streams_end(servers, cause).await;
+    }
+}
+
+async fn streams_without_a_certificate_end_when_authentication_is_disabled(servers: &Servers) {
+    servers.use_tls();
+    servers.start().await;
+    check_streams_end(servers, AuthChange::Disable).await;
+}
+
+async fn a_waiting_lock_ends_when_its_user_may_no_longer_write(servers: &Servers) {
+    servers.use_tls();
+    servers.start().await;
+    let ann = Ann::log_in(servers).await;
+    let mut waiters = ann.wait_in_queue().await;
+
+    change(servers, grant(Access::ReadWrite)).await;
+    for waiter in &mut waiters {
+        timeout(SECOND, waiter.next::<()>()).await.expect_err("it keeps waiting");
+    }
+    change(servers, grant(Access::Read)).await;
+    assert_fail(waiters, &grant(Access::Read)).await;
+}
