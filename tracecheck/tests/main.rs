@@ -17,6 +17,7 @@ mod outages;
 mod project;
 mod real;
 mod recorders;
+mod reducer;
 mod rules;
 mod runs;
 mod schema;

@@ -125,7 +125,7 @@ impl Context {
             order: Order::new(),
             now: Admission { position: 0, opens: false, oddity: None, missing: None },
             members: Members::new(&header.voters),
-            coverage: Coverage::KIT,
+            coverage: Coverage::kit(),
             real_disks: header.durability == Durability::Real,
             causes_may_follow: false,
             lost_tails: false,

@@ -6,7 +6,7 @@
 //! carry no vector clock, and are not the first after a node's start. Some rules skip those.
 
 use crate::context::Context;
-use crate::coverage::Coverage;
+use crate::coverage::{Coverage, Extent};
 use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
 use crate::rules::{UnknownRule, design, rules};
 use crate::verdict::{NotChecked, Verdict, Verdicts, Violation};
@@ -93,6 +93,15 @@ impl ActiveRule {
         }
     }
 
+    /// Says what the trace lacks if the rule may have overlooked a violation.
+    fn unchecked_part(&self, coverage: &Coverage) -> Option<NotChecked> {
+        if coverage.is_kit || self.tally.failure.is_some() {
+            return None;
+        }
+        let missing = coverage.missing(self.info.needs, self.info.events(), Extent::Whole);
+        (!missing.is_empty()).then_some(NotChecked { rule: self.info, missing })
+    }
+
     fn violation(&self) -> Option<Violation> {
         self.tally.failure.as_ref().map(|failure| Violation::new(self.info, failure))
     }
@@ -152,12 +161,12 @@ impl Judge {
     }
 
     /// Keeps only the rules that can be checked with these events. Must precede the first record.
-    pub(crate) fn restrict(&mut self, coverage: Coverage) {
-        self.cx.coverage = coverage;
+    pub(crate) fn restrict(&mut self, mut coverage: Coverage) {
+        coverage.finish(self.cx.lost_tails);
         self.cx.real_disks &= coverage.shows_disks();
 
         for mut active in std::mem::take(&mut self.active) {
-            let missing = coverage.missing_for(active.info.id);
+            let missing = coverage.missing(active.info.needs, &[], Extent::Part);
             if !missing.is_empty() {
                 self.not_checked.push(NotChecked { rule: active.info, missing });
                 continue;
@@ -168,6 +177,7 @@ impl Judge {
             }
             self.active.push(active);
         }
+        self.cx.coverage = coverage;
         self.rules_by_action = index_by_action(&self.active, &self.cx);
     }
 
@@ -244,11 +254,13 @@ impl Judge {
     /// Ends the run and returns the verdicts.
     pub fn finish(mut self, end: End) -> Verdicts {
         let mut verdicts = Vec::with_capacity(self.active.len());
+        let mut partly_checked = Vec::new();
         for mut active in self.active.drain(..) {
             active.finish(&mut self.cx, end);
+            partly_checked.extend(active.unchecked_part(&self.cx.coverage));
             verdicts.push((active.info, verdict(&self.cx, end, &active)));
         }
-        Verdicts { verdicts, not_checked: self.not_checked }
+        Verdicts { verdicts, partly_checked, not_checked: self.not_checked }
     }
 }
 

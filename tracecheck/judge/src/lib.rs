@@ -11,10 +11,12 @@ mod context;
 mod coverage;
 mod deprecated;
 mod judge;
+mod needs;
 mod offline;
 mod quorum;
 mod rule;
 mod rules;
+mod survey;
 mod verdict;
 
 pub mod cells;

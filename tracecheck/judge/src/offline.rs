@@ -40,6 +40,7 @@ static SCENARIO: RuleInfo = RuleInfo {
     explanation: "",
     example: "",
     wants: Wants::Only(&[Action::RunFailed]),
+    needs: &[],
     make: || unreachable!("the trace itself contains the result"),
 };
 

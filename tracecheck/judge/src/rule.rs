@@ -9,7 +9,7 @@
 //! enough. A failure's *witnesses* are the records that prove it.
 
 use crate::context::Context;
-use crate::coverage::is_needed;
+use crate::needs::Need;
 use std::fmt;
 use tracecheck_schema::{Action, Record, Stamp};
 
@@ -28,6 +28,8 @@ pub struct RuleInfo {
     /// A short trace, as JSON lines, that violates this rule and at most a DS rule as well.
     pub example: &'static str,
     pub(crate) wants: Wants,
+    /// What another recorder must write for the rule to be checked.
+    pub(crate) needs: &'static [Need],
     pub(crate) make: fn() -> Box<dyn Rule>,
 }
 
@@ -49,6 +51,7 @@ impl RuleInfo {
             explanation,
             example: "",
             wants,
+            needs: &[],
             make,
         }
     }
@@ -63,7 +66,9 @@ impl RuleInfo {
 
     /// Whether the rule judges events of this kind, or relies on them.
     pub fn reads(&self, action: Action) -> bool {
-        self.events().is_empty() || self.events().contains(&action) || is_needed(self.id, action)
+        self.events().is_empty()
+            || self.events().contains(&action)
+            || self.needs.iter().any(|need| need.always_includes(action))
     }
 }
 
@@ -82,7 +87,7 @@ impl PartialEq for RuleInfo {
 
 impl Eq for RuleInfo {}
 
-/// The records that a rule needs.
+/// The records that are passed to a rule.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Wants {
     Everything,

@@ -66,7 +66,7 @@ impl Verdict {
 pub struct NotChecked {
     /// The rule.
     pub rule: &'static RuleInfo,
-    /// The names of the missing events, and `state` if records have no state.
+    /// The names of the missing events, followed by those of missing fields, such as `state`.
     pub missing: Vec<&'static str>,
 }
 
@@ -75,6 +75,7 @@ pub struct NotChecked {
 pub struct Verdicts {
     pub(crate) verdicts: Vec<(&'static RuleInfo, Verdict)>,
     pub(crate) not_checked: Vec<NotChecked>,
+    pub(crate) partly_checked: Vec<NotChecked>,
 }
 
 impl Verdicts {
@@ -97,6 +98,12 @@ impl Verdicts {
     /// not write the events they need.
     pub fn not_checked(&self) -> &[NotChecked] {
         &self.not_checked
+    }
+
+    /// Returns the rules that have a verdict, but may have overlooked a violation in what the
+    /// trace's recorder does not write.
+    pub fn partly_checked(&self) -> &[NotChecked] {
+        &self.partly_checked
     }
 
     /// Returns the verdict on one rule, or `None` if the rule was not judged.

@@ -358,9 +358,9 @@ fn as_json(report: &Report) -> serde_json::Value {
     let verdicts = judgement.verdicts.iter();
     value["rules"] =
         verdicts.map(|(info, verdict)| rule_json(report, judgement, info, verdict)).collect();
-    let not_checked = judgement.verdicts.not_checked().iter();
-    value["notChecked"] =
-        not_checked.map(|it| json!({ "rule": it.rule.id, "missing": it.missing })).collect();
+    let describe = |it: &crate::NotChecked| json!({ "rule": it.rule.id, "missing": it.missing });
+    value["notChecked"] = judgement.verdicts.not_checked().iter().map(describe).collect();
+    value["partlyChecked"] = judgement.verdicts.partly_checked().iter().map(describe).collect();
     value
 }
 

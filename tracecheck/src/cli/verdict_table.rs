@@ -58,7 +58,8 @@ pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> 
             }
         }
     }
-    print_not_checked(verdicts.not_checked(), out)
+    print_not_checked("checked only in part", verdicts.partly_checked(), out)?;
+    print_not_checked("not checked", verdicts.not_checked(), out)
 }
 
 /// Whether a rule is a project's own, and not one of the kit's.
@@ -94,14 +95,18 @@ fn print_row(
 }
 
 /// Prints one paragraph for all rules that lack the same events.
-fn print_not_checked(not_checked: &[NotChecked], out: &mut Output) -> anyhow::Result<()> {
+fn print_not_checked(
+    title: &str,
+    not_checked: &[NotChecked],
+    out: &mut Output,
+) -> anyhow::Result<()> {
     let mut groups: IndexMap<&[&str], Vec<&str>> = IndexMap::new();
     for NotChecked { rule, missing, .. } in not_checked {
         groups.entry(missing).or_default().push(rule.id);
     }
 
     if !groups.is_empty() {
-        out.line("\n  not checked, because the trace does not record:")?;
+        out.line(&format!("\n  {title}, because the trace does not record:"))?;
     }
     for (missing, ids) in groups {
         out.paragraph(&format!("    {}: ", ids.join(" ")), &missing.join(", "))?;

@@ -7,6 +7,8 @@
 
 use super::reads::{Reads, Unmet, UnsafeRead};
 use crate::context::{Context, ExecutedEntry, RecordedResponse};
+use crate::needs::Need::Events;
+use crate::needs::{INSTALLS, LOGS, REQUESTS, STATES, VOTERS};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Action, Event, KvOutcome, Node, Op, Record, Server, Stamp};
@@ -40,6 +42,7 @@ error as success.",
         Action::PutResult,
         Action::GetResult,
     ]),
+    needs: &[Events(&[Action::Invoke, Action::Executed, Action::Apply, Action::ReadPoint, Action::CoordCommit]), REQUESTS, STATES, LOGS, VOTERS, INSTALLS],
     make: || Box::new(SafeResponses::default()),
 };
 

@@ -5,6 +5,8 @@
 
 use super::members::format_servers;
 use crate::context::Context;
+use crate::needs::Need::Events;
+use crate::needs::{CONFIGURATIONS, STATES};
 use crate::quorum::Configuration;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Record};
@@ -23,6 +25,7 @@ Common bugs: answering when the joint configuration is committed, or when the fi
 appended; reporting success after losing leadership, or after giving up on a new server.",
     example: include_str!("examples/M5.jsonl"),
     wants: Wants::Only(&[Action::Logged]),
+    needs: &[Events(&[Action::CoordCommit]), CONFIGURATIONS, STATES],
     make: || Box::new(CommittedChanges),
 };
 

@@ -6,6 +6,8 @@
 //! lose unsynced writes.
 
 use crate::context::{Context, DiskState, Inbox, Replica, TermAndVote, Write};
+use crate::needs::Need::{Events, If, InPart, Shows};
+use crate::needs::{Detail, Occasion, REQUESTS, STORED_LOGS, SYNCS, VOTES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::message_name;
 use raftlab_types::sorted::SortedMap;
@@ -30,6 +32,7 @@ sufficient: they must be the acknowledged entries, not the ones they replaced. A
 same requirements as acknowledging the entries it covers.",
     example: include_str!("examples/D1.jsonl"),
     wants: Wants::Only(&[Action::Send, Action::Recv]),
+    needs: &[Events(&[Action::AppendConfirm]), SYNCS, REQUESTS, VOTES, STORED_LOGS, InPart(&[Shows(Detail::VotesFor), Shows(Detail::MatchIndex), If(Occasion::Install, &[Shows(Detail::Says)])])],
     make: || Box::new(SyncBeforeSend::default()),
 };
 

@@ -7,6 +7,8 @@
 
 use super::replay::{Entry, ExpectedOutcome, Reexecution, Replay};
 use crate::context::{Context, PerServer};
+use crate::needs::Need::Events;
+use crate::needs::{INSTALLS, LOGS};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, ellipsize};
 use std::collections::{BTreeMap, VecDeque};
@@ -40,6 +42,7 @@ recomputing the result for a duplicate; a state machine that uses the clock or r
         Action::StateSaved,
         Action::StateRestored,
     ]),
+    needs: &[Events(&[Action::Invoke, Action::Executed, Action::Apply]), LOGS, INSTALLS],
     make: || Box::new(Executions::default()),
 };
 

@@ -6,6 +6,7 @@
 //! life between two restarts), and reports where they disagree.
 
 use crate::context::{Context, PerServer, RecordedResponse, op_of};
+use crate::needs::Need::Events;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, pluralize};
 use rustc_hash::FxHashMap;
@@ -42,6 +43,7 @@ forwarded requests as well; omitting PutResult on one of several code paths, or 
         Action::KvRecv,
         Action::Return,
     ]),
+    needs: &[Events(&[Action::PutRecvd, Action::GetRecvd, Action::PutFwd, Action::PutFwdRecvd])],
     make: || Box::new(RequestHandling::default()),
 };
 

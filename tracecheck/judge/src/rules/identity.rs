@@ -1,6 +1,7 @@
 //! An operation keeps its number (K7).
 
 use crate::context::{Context, LastOperation, is_client, op_of};
+use crate::needs::Need::Events;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use std::fmt::Display;
@@ -38,6 +39,7 @@ request after its operation has returned; recording an event for an operation th
         Action::KvSend,
         Action::KvRecv,
     ]),
+    needs: &[Events(&[Action::Invoke, Action::Return])],
     make: || Box::new(OperationIds::default()),
 };
 

@@ -23,6 +23,7 @@ Either the kit has a bug, or lines were removed from the file. RunEnd contains t
 missing records at the end are detected as well.",
     example: include_str!("examples/T1.jsonl"),
     wants: Wants::Everything,
+    needs: &[],
     make: || Box::new(SequenceNumbers),
 };
 
@@ -112,6 +113,7 @@ If the sender was killed, its last records may never have been written. In that 
 The clients of a real cluster need not write a trace, so their requests need no cause.",
     example: include_str!("examples/T2.jsonl"),
     wants: Wants::Everything,
+    needs: &[],
     make: || Box::new(Causes::default()),
 };
 
@@ -204,6 +206,7 @@ two differ, either the recorder merged a clock incorrectly or a cause is wrong, 
 be trusted.",
     example: include_str!("examples/T3.jsonl"),
     wants: Wants::Everything,
+    needs: &[],
     make: || Box::new(Clocks),
 };
 

@@ -3,6 +3,7 @@
 use super::failed_writes::FailedWrites;
 use crate::context::{Context, is_client};
 use crate::linear::{self, Budget, Explanation, History, HistoryError, Operation};
+use crate::needs::Need::Events;
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_or;
 use raftlab_types::sorted::sort_short;
@@ -34,6 +35,7 @@ success.",
         Action::KvSend,
         Action::KvRecv,
     ]),
+    needs: &[Events(&[Action::Invoke, Action::Return])],
     make: || Box::new(Linearizability::default()),
 };
 

@@ -8,6 +8,8 @@
 //! others are *judged*.
 
 use crate::context::{Context, EntryLookup, Log, PerServer};
+use crate::needs::Need::Events;
+use crate::needs::{CAUSES, CONFIGURATIONS, INSTALLS, REQUESTS, STATES};
 use crate::quorum::{Configuration, ServerSet};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_and;
@@ -31,6 +33,7 @@ The same is true if the sets differ by only one server.
 Common bugs: appending the new set of voters directly; a joint configuration without the old voters.",
     example: include_str!("examples/M1.jsonl"),
     wants: Wants::Only(&[Action::ConfigEntry]),
+    needs: &[Events(&[Action::CoordCommit]), CONFIGURATIONS, STATES, CAUSES],
     make: || Box::new(SafeTransitions),
 };
 
@@ -142,6 +145,7 @@ Common bugs: comparing the last change with the lastApplied of an earlier term; 
 two conditions, as the thesis originally did.",
     example: include_str!("examples/M2.jsonl"),
     wants: Wants::Only(&[Action::ConfigEntry, Action::CoordCommit]),
+    needs: &[Events(&[Action::CoordCommit]), CONFIGURATIONS, STATES, CAUSES],
     make: || Box::new(OneChangeAtATime),
 };
 
@@ -253,6 +257,7 @@ configuration when its entry is replaced.",
         Action::CoordFail,
         Action::TimerFired,
     ]),
+    needs: &[Events(&[Action::ConfigChange]), CONFIGURATIONS, STATES],
     make: || Box::new(UsesLatestConfiguration::default()),
 };
 
@@ -391,6 +396,7 @@ little if the log has ten million entries.",
         Action::Restored,
         Action::Send,
     ]),
+    needs: &[Events(&[Action::CoordCommit, Action::AppendConfirm]), CONFIGURATIONS, REQUESTS, INSTALLS, STATES],
     make: || Box::new(LearnersCatchUp::default()),
 };
 

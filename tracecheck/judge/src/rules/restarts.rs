@@ -6,6 +6,8 @@
 //! log. The `OldDisk` is the image as of the last sync, with the writes issued after it.
 
 use crate::context::{Context, Image, OldDisk, PerServer, TermAndVote};
+use crate::needs::Need::{Events, If};
+use crate::needs::{Occasion, STORED_LOGS, SYNCS, VOTES};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::server_or_none;
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State, Term};
@@ -36,6 +38,7 @@ appended entries but not truncations.",
         Action::Durable,
         Action::Send,
     ]),
+    needs: &[SYNCS, VOTES, STORED_LOGS, If(Occasion::RestoredTerm, &[Events(&[Action::Restored])])],
     make: || Box::new(Restarts::default()),
 };
 

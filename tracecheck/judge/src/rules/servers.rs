@@ -1,6 +1,8 @@
 //! How a server starts, joins and becomes a candidate (S1 to S3).
 
 use crate::context::{Context, PerServer};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{ARRIVALS, STATES, VOTERS};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, Term};
 
@@ -15,6 +17,7 @@ ServerStart also contains the state that the server read from disk, which other 
 A common bug is work that happens before the start, for example in a task that is spawned too early.",
     example: include_str!("examples/S1.jsonl"),
     wants: Wants::Everything,
+    needs: &[Events(&[Action::ServerStart])],
     make: || Box::new(ServerStarts::default()),
 };
 
@@ -97,6 +100,7 @@ crash.
 A common bug is to record them again whenever the server catches up after a partition.",
     example: include_str!("examples/S2.jsonl"),
     wants: Wants::Only(&[Action::ServerJoining, Action::ServerJoined]),
+    needs: &[Events(&[Action::ServerJoining])],
     make: || Box::new(ServerJoins::default()),
 };
 
@@ -179,6 +183,7 @@ candidate, even though this second timeout is what resolves a split vote.",
         Action::Recv,
         Action::Crash,
     ]),
+    needs: &[Events(&[Action::CoordFail, Action::Proposal]), VOTERS, InPart(&[STATES, ARRIVALS])],
     make: || Box::new(Candidacies::default()),
 };
 

@@ -6,6 +6,8 @@
 //! record what it does.
 
 use crate::context::{Context, PerServer, Trigger};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{CAUSES, INSTALLS, LOGS, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, Term};
@@ -36,6 +38,7 @@ log in one write and storing the snapshot in a later one.",
         Action::SnapshotInstalled,
         Action::LogCompact,
     ]),
+    needs: &[Events(&[Action::SnapshotWrite, Action::CoordCommit]), INSTALLS, STATES, LOGS, CAUSES, InPart(&[Events(&[Action::SnapshotTaken])])],
     make: || Box::new(ValidSnapshots::default()),
 };
 
@@ -269,6 +272,7 @@ order, or chunks from different leaders.",
         Action::SnapshotWrite,
         Action::SnapshotInstalled,
     ]),
+    needs: &[Events(&[Action::SnapshotWrite, Action::CoordCommit]), INSTALLS, STATES, LOGS, CAUSES, InPart(&[Events(&[Action::SnapshotTaken])])],
     make: || Box::new(UnchangedSnapshots::default()),
 };
 

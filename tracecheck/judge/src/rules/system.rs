@@ -1,6 +1,8 @@
 //! The system as a whole: when clients may start (C1), and which server may report failures (C2).
 
 use crate::context::{Context, PerServer};
+use crate::needs::Need::{Events, Shows};
+use crate::needs::{CAUSES, Detail, STATES, VOTERS};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::role_name;
 use raftlab_types::sorted::SortedMap;
@@ -33,6 +35,7 @@ SystemReady may be missing, unless the header lists it among its events.",
         Action::PutRecvd,
         Action::GetRecvd,
     ]),
+    needs: &[Events(&[Action::SystemReady, Action::ServerJoined, Action::CoordElected]), VOTERS, CAUSES, Shows(Detail::ReportCauses)],
     make: || Box::new(Readiness::default()),
 };
 
@@ -219,6 +222,7 @@ A common bug is a coordinator that has been deposed but continues to declare ser
 longer reply to it.",
     example: include_str!("examples/C2.jsonl"),
     wants: Wants::Only(&[Action::ServerFail]),
+    needs: &[STATES],
     make: || Box::new(ReportsFailures),
 };
 

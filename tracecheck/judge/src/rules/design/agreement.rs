@@ -1,6 +1,8 @@
 //! Each event agrees with the node that records it (DS7), and with that node's state (DS8).
 
 use crate::context::Context;
+use crate::needs::Need::InPart;
+use crate::needs::{LOGS, VOTES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{role_name, server_or_none};
 use tracecheck_schema::{Action, EntryId, Event, Index, Record, Role, Server, State, Term};
@@ -39,6 +41,7 @@ A common bug in a recorder is to swap serverId and candidateServerId in a vote."
         Action::CoordCommit,
         Action::ServerCommit,
     ]),
+    needs: &[],
     make: || Box::new(OwnEvents),
 };
 
@@ -133,6 +136,7 @@ the state.",
         Action::CoordCommit,
         Action::ServerCommit,
     ]),
+    needs: &[VOTES, InPart(&[LOGS])],
     make: || Box::new(MatchesState),
 };
 

@@ -2,6 +2,8 @@
 //! outcome (DS3).
 
 use crate::context::{Context, PerServer};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{ARRIVALS, CAUSES, VOTERS};
 use crate::quorum::ServerSet;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
@@ -20,6 +22,7 @@ Common bugs: starting the next election as soon as a vote is refused, instead of
 an election from the handler of another timer.",
     example: include_str!("../examples/DS1.jsonl"),
     wants: Wants::Only(&[Action::CoordFail, Action::Recv, Action::Proposal]),
+    needs: &[Events(&[Action::CoordFail, Action::Proposal]), VOTERS, CAUSES, InPart(&[ARRIVALS])],
     make: || Box::new(TimesOutFirst::default()),
 };
 
@@ -98,6 +101,7 @@ A common bug is to count the candidate's own vote without setting votedFor.",
         Action::ProposalRejected,
         Action::CoordElected,
     ]),
+    needs: &[Events(&[Action::Proposal, Action::VoteConfirm]), VOTERS],
     make: || Box::new(VotesForItself::default()),
 };
 
@@ -213,6 +217,7 @@ A common bug is to keep counting votes after becoming a follower.",
         Action::ProposalRejected,
         Action::CoordElected,
     ]),
+    needs: &[Events(&[Action::Proposal])],
     make: || Box::new(OneOutcome::default()),
 };
 

@@ -5,6 +5,8 @@
 //! with it. A violation therefore often points to the *recorder*, the code that writes the trace.
 
 use crate::context::{Context, EntryLookup, PerServer, Slot, TermAndVote};
+use crate::needs::Need::InPart;
+use crate::needs::{CAUSES, LOGS, REQUESTS};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{message_name, server_or_none};
 use rustc_hash::FxHashMap;
@@ -35,6 +37,7 @@ operation in two different ways.",
         Action::CoordCommit,
         Action::ServerCommit,
     ]),
+    needs: &[CAUSES, InPart(&[REQUESTS, LOGS])],
     make: || Box::new(Consistent::default()),
 };
 

@@ -1,6 +1,8 @@
 //! Only an elected coordinator acts as one (DS5).
 
 use crate::context::{Context, PerServer};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{ARRIVALS, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term};
 
@@ -27,6 +29,7 @@ A common bug is a heartbeat task that keeps running after the server has stepped
         Action::ServerFail,
         Action::CoordStepDown,
     ]),
+    needs: &[Events(&[Action::CoordElected]), InPart(&[STATES, ARRIVALS])],
     make: || Box::new(ActsAsElected::default()),
 };
 

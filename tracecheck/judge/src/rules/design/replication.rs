@@ -5,6 +5,8 @@
 //! duplicate. A *scripted* server is played by the test, and need not record these events.
 
 use crate::context::{Commit, Context, PerServer};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{ARRIVALS, CAUSES, VOTERS};
 use crate::quorum::{ServerSet, Shortfall};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{in_parentheses, pluralize};
@@ -72,6 +74,7 @@ the end of the request; falling through to the success path after a rejection.",
         Action::AppendConfirm,
         Action::AppendReject,
     ]),
+    needs: &[Events(&[Action::AppendEntry]), CAUSES, InPart(&[ARRIVALS])],
     make: || Box::new(AnswersRequests::default()),
 };
 
@@ -235,6 +238,7 @@ term; committing an entry of an earlier term by counting its replicas (Figure 8)
         Action::SnapshotInstalled,
         Action::CoordCommit,
     ]),
+    needs: &[Events(&[Action::AppendEntry, Action::AppendConfirm]), VOTERS, CAUSES],
     make: || Box::new(CommitsConfirmed::default()),
 };
 

@@ -1,6 +1,8 @@
 //! When a server may start an election (E11).
 
 use crate::context::{Context, Trigger};
+use crate::needs::Need::{Events, If, InPart};
+use crate::needs::{ARRIVALS, CAUSES, Occasion, STATES, VOTERS};
 use crate::quorum::ServerSet;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use raftlab_types::sorted::SortedMap;
@@ -23,6 +25,12 @@ one half of a joint configuration; starting an election on a learner, after a ti
 TimeoutNow.",
     example: include_str!("../examples/E11.jsonl"),
     wants: Wants::Only(&[Action::PreVoteConfirm, Action::Proposal]),
+    needs: &[
+        STATES,
+        VOTERS,
+        If(Occasion::PreVote, &[Events(&[Action::PreVoteConfirm]), CAUSES]),
+        InPart(&[ARRIVALS]),
+    ],
     make: || Box::new(ValidCampaigns::default()),
 };
 

@@ -1,6 +1,8 @@
 //! Granting votes (E7) and refusing them (E10).
 
 use crate::context::{Context, RecordedState, TermAndVote, VoteRequest};
+use crate::needs::Need::{Events, InPart, Shows};
+use crate::needs::{ARRIVALS, CAUSES, Detail, VOTERS, VOTES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{candidate_name, describe_log_end};
 use tracecheck_schema::{Action, Event, Record, RejectReason, Role, Server, Stamp, State, Term};
@@ -47,6 +49,7 @@ Common bugs: comparing only the lengths; comparing the current term with the ter
 empty.",
     example: include_str!("../examples/E7.jsonl"),
     wants: Wants::Only(&[Action::VoteConfirm]),
+    needs: &[Events(&[Action::VoteRequest, Action::VoteConfirm]), VOTES, CAUSES],
     make: || Box::new(UpToDate),
 };
 
@@ -127,6 +130,7 @@ older term; requiring \"more up to date\" instead of \"at least as up to date\" 
 because of a leader that has been silent for longer than an election timeout.",
     example: include_str!("../examples/E10.jsonl"),
     wants: Wants::Only(&[Action::VoteReject, Action::PreVoteReject]),
+    needs: &[Events(&[Action::VoteRequest, Action::VoteConfirm]), ARRIVALS, VOTES, VOTERS, CAUSES, InPart(&[Shows(Detail::Reason)])],
     make: || Box::new(ValidRefusals),
 };
 

@@ -1,6 +1,8 @@
 //! Messages from an older term have no effect (E9).
 
 use crate::context::{Context, Inbox, RecordedState, Step};
+use crate::needs::Need::Events;
+use crate::needs::{ARRIVALS, CAUSES, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{join_and, message_name, role_name, server_or_none, timer_name};
 use raftlab_types::sorted::SortedMap;
@@ -26,6 +28,7 @@ Common bugs: resetting the timer before checking the term; counting a late vote 
 an earlier term; stepping down because of an old message.",
     example: include_str!("../examples/E9.jsonl"),
     wants: Wants::Only(&[Action::Recv, Action::Send, Action::VoteConfirm, Action::AppendConfirm]),
+    needs: &[Events(&[Action::VoteReject, Action::CoordFail]), ARRIVALS, STATES, CAUSES],
     make: || Box::new(IgnoresStaleMessages::default()),
 };
 

@@ -1,6 +1,8 @@
 //! Terms never decrease (E1), and a server adopts any higher term that it sees in a message (E8).
 
 use crate::context::{Context, PerServer, Trigger};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{ARRIVALS, DISKS, STATES};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::message_name;
 use tracecheck_schema::{
@@ -21,6 +23,7 @@ Common bugs: adopting the term of every message, including older ones; becoming 
 the term; not writing the term to disk, so that a restart begins at term 0 (lab 2C).",
     example: include_str!("../examples/E1.jsonl"),
     wants: Wants::Everything,
+    needs: &[Events(&[Action::Proposal]), STATES, DISKS, InPart(&[ARRIVALS])],
     make: || Box::new(MonotonicTerms::default()),
 };
 
@@ -230,6 +233,7 @@ A common bug is to check the term of requests but not of replies.",
         Action::ServerStart,
         Action::Crash,
     ]),
+    needs: &[Events(&[Action::VoteReject, Action::CoordFail]), ARRIVALS, STATES],
     make: || Box::new(AdoptsHigherTerms::default()),
 };
 

@@ -1,6 +1,8 @@
 //! Votes are cast only in reply to requests (E2), and a server votes at most once per term (E3).
 
 use crate::context::{Context, PerServer};
+use crate::needs::Need::{Events, If, InPart, Shows};
+use crate::needs::{CAUSES, DISKS, Detail, Occasion, VOTES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::candidate_name;
 use raftlab_types::sorted::SortedMap;
@@ -18,6 +20,7 @@ has not arrived, is not answering the request it claims to be.
 Common bugs: replying with the voter's own term instead of the request's term; counting a pre-vote as a vote.",
     example: include_str!("../examples/E2.jsonl"),
     wants: Wants::Only(&[Action::VoteConfirm, Action::VoteReject]),
+    needs: &[Events(&[Action::VoteRequest]), CAUSES],
     make: || Box::new(RequestedVotes),
 };
 
@@ -82,6 +85,7 @@ follower; losing votedFor in a crash (lab 2C). Voting for the same candidate aga
 reply may have been lost.",
     example: include_str!("../examples/E3.jsonl"),
     wants: Wants::Only(VOTE_EVENTS),
+    needs: &[Events(&[Action::VoteConfirm]), DISKS, InPart(&[VOTES, If(Occasion::RealDisks, &[Shows(Detail::VotesFor)])])],
     make: || Box::new(OneVote::default()),
 };
 

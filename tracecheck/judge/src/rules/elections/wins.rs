@@ -2,6 +2,8 @@
 //! (E6).
 
 use crate::context::{Context, PerServer, Trigger};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{ARRIVALS, CAUSES, DISKS, STATES, VOTERS};
 use crate::quorum::{ServerSet, Shortfall};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{candidate_name, in_parentheses, message_name};
@@ -23,6 +25,7 @@ Common bugs: counting replies instead of servers, so that a retry counts twice; 
 earlier term; treating half of the servers as a majority (2 of 4); counting refusals as votes.",
     example: include_str!("../examples/E4.jsonl"),
     wants: Wants::Only(&[Action::ProposalAccepted, Action::CoordElected]),
+    needs: &[Events(&[Action::VoteConfirm]), VOTERS, CAUSES, InPart(&[DISKS])],
     make: || Box::new(WinsWithQuorum::default()),
 };
 
@@ -152,6 +155,7 @@ A common bug is to count the vote but not become the leader until the next timer
         Action::Proposal,
         Action::Crash,
     ]),
+    needs: &[Events(&[Action::CoordElected]), InPart(&[ARRIVALS])],
     make: || Box::new(BecomesLeader::default()),
 };
 
@@ -235,6 +239,7 @@ A leader that steps down must stop sending heartbeats at once; otherwise they pr
 electing a new leader.",
     example: include_str!("../examples/E6.jsonl"),
     wants: Wants::Only(&[Action::CoordElected, Action::AppendEntry, Action::CoordFail]),
+    needs: &[Events(&[Action::CoordElected]), InPart(&[STATES, ARRIVALS])],
     make: || Box::new(OneLeader::default()),
 };
 

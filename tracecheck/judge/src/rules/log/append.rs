@@ -2,6 +2,7 @@
 //! (L11).
 
 use crate::context::{Context, ReplacedEntries, RequestLookup, Slot, Trigger};
+use crate::needs::{LOGS, REQUESTS, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, Term};
 
@@ -19,6 +20,7 @@ Common bugs: removing the uncommitted entries when becoming the leader; writing 
 instead of after the last entry; handling AppendEntries while still the leader.",
     example: include_str!("../examples/L1.jsonl"),
     wants: Wants::Only(&[Action::LogWrite]),
+    needs: &[STATES, LOGS],
     make: || Box::new(AppendOnly),
 };
 
@@ -94,6 +96,7 @@ there. If no entry differs, truncate nothing, however short the request is.
 A common bug is to truncate the log after prevLogIndex and then append all the entries in the request.",
     example: include_str!("../examples/L11.jsonl"),
     wants: Wants::Only(&[Action::LogWrite]),
+    needs: &[REQUESTS, STATES, LOGS],
     make: || Box::new(ReplacesOnConflict),
 };
 

@@ -1,6 +1,8 @@
 //! Committed entries are applied in order, exactly once (L8).
 
 use crate::context::{Context, EntryLookup, NO_OP, PerServer};
+use crate::needs::Need::{Events, If, InPart};
+use crate::needs::{COMMIT, INSTALLS, LOGS, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use std::collections::BTreeSet;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp};
@@ -36,6 +38,7 @@ older leaderCommit.",
         Action::Apply,
         Action::SnapshotInstalled,
     ]),
+    needs: &[STATES, LOGS, INSTALLS, If(COMMIT, &[Events(&[Action::Apply])]), InPart(&[Events(&[Action::Apply])])],
     make: || Box::new(AppliesInOrder::default()),
 };
 

@@ -5,6 +5,8 @@
 //! won a later term, as far as their logs are unchanged since then.
 
 use crate::context::{Commit, Context, EntryLookup, PerServer};
+use crate::needs::LOGS;
+use crate::needs::Need::Events;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Term};
@@ -30,6 +32,7 @@ If this rule is violated, first look for a violation of E7, L3, D1 or L9 in the 
         Action::CoordElected,
         Action::CoordCommit,
     ]),
+    needs: &[Events(&[Action::CoordElected, Action::CoordCommit]), LOGS],
     make: || Box::new(LeaderCompleteness::default()),
 };
 

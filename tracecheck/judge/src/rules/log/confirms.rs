@@ -1,6 +1,7 @@
 //! A follower acknowledges only entries that it has (L2).
 
 use crate::context::{Context, EntryLookup, MAX_SENT_PER_LINK, RequestLookup};
+use crate::needs::{LOGS, REQUESTS, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Record, Server, Stamp};
 
@@ -20,6 +21,7 @@ Common bugs: replying with the follower's last index instead of prevLogIndex + t
 the prevLogTerm check for heartbeats; acknowledging entries that were not appended.",
     example: include_str!("../examples/L2.jsonl"),
     wants: Wants::Only(&[Action::AppendConfirm]),
+    needs: &[REQUESTS, STATES, LOGS],
     make: || Box::new(ValidConfirms),
 };
 

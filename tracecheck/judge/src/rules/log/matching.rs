@@ -2,6 +2,8 @@
 
 use super::append::format_range;
 use crate::context::{Context, Log, NO_OP, Slot};
+use crate::needs::LOGS;
+use crate::needs::Need::{Events, InPart};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
 use std::collections::hash_map::Entry;
@@ -22,6 +24,7 @@ Common bugs: appending without checking prevLogIndex and prevLogTerm; keeping a 
 is already one at that index; changing the term of old entries to the current term.",
     example: include_str!("../examples/L5.jsonl"),
     wants: Wants::Only(&[Action::LogWrite, Action::Restored, Action::AppendEntry]),
+    needs: &[Events(&[Action::AppendEntry]), InPart(&[LOGS])],
     make: || Box::new(LogMatching::default()),
 };
 
@@ -233,6 +236,7 @@ If this rule is violated, first look for the cause in the same run: a commit wit
 without a committed entry (L6), or a follower that commits entries that it has not checked (L4).",
     example: include_str!("../examples/L7.jsonl"),
     wants: Wants::Only(&[Action::Apply, Action::CoordCommit, Action::ServerCommit]),
+    needs: &[InPart(&[Events(&[Action::Apply])])],
     make: || Box::new(StateMachineSafety::default()),
 };
 

@@ -10,6 +10,7 @@ use super::super::replay::perform;
 use super::{describe_cause, describe_operation, expected_if_outdated, report};
 use crate::context::Context;
 use crate::context::shards::{EntryKind, Execution, Transition};
+use crate::needs::HOLDINGS;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::contrast;
 use rustc_hash::FxHashMap;
@@ -34,6 +35,7 @@ Common bugs: moving the keys without the sessions; a repeated install command th
 deleting the shard before it has been installed; an outdated delete command that destroys a frozen shard.",
     example: include_str!("../examples/G2.jsonl"),
     wants: Wants::Only(&[Action::ShardState, Action::ShardsRestored]),
+    needs: &[HOLDINGS],
     make: || Box::new(ShardData::default()),
 };
 

@@ -9,6 +9,7 @@
 use super::report;
 use crate::context::Context;
 use crate::context::shards::StoredLayout;
+use crate::needs::HOLDINGS;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Record, SHARDS, ShardStatus};
 
@@ -28,6 +29,7 @@ Common bugs: overwriting the layout instead of swapping it; starting a change wh
 declaring a change complete without waiting for its moves.",
     example: include_str!("../examples/G4.jsonl"),
     wants: Wants::Only(&[Action::LayoutStored]),
+    needs: &[HOLDINGS],
     make: || Box::new(OneLayoutAtATime),
 };
 

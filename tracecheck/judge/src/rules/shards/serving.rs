@@ -11,6 +11,7 @@ use super::{
 };
 use crate::context::Context;
 use crate::context::shards::{EntryKind, Transition};
+use crate::needs::HOLDINGS;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, KvOutcome, Layout, Record, ShardStatus, shard_of};
 
@@ -31,6 +32,7 @@ Common bugs: answering gets from a frozen shard; accepting writes after the copy
 install command again after the shard has moved on; moving shards before the next configuration is stored.",
     example: include_str!("../examples/G1.jsonl"),
     wants: TRANSITIONS,
+    needs: &[HOLDINGS],
     make: || Box::new(SingleOwner),
 };
 
@@ -141,6 +143,7 @@ freeze or delete command after the shard has come back; moving shards without ha
 configuration.",
     example: include_str!("../examples/G6.jsonl"),
     wants: TRANSITIONS,
+    needs: &[HOLDINGS],
     make: || Box::new(StaysAvailable),
 };
 
