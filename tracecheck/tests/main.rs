@@ -5,6 +5,7 @@ mod cases;
 mod cli;
 mod columns;
 mod command;
+mod designs;
 mod judging;
 mod kit_events;
 mod leniencies;

@@ -125,7 +125,8 @@ fn judged_boxed(
 }
 
 fn new_judge(header: &Header, without: &[&'static str]) -> Judge {
-    let mut judge = Judge::new(header);
+    // The tests were released without E12, and code that passed them must keep its grade.
+    let mut judge = Judge::new(header).without("E12");
     for id in without {
         judge = judge.without(id);
     }

@@ -13,6 +13,7 @@
 mod clients;
 mod clusters;
 mod commits;
+mod disk;
 mod links;
 mod log;
 mod members;
@@ -24,11 +25,12 @@ pub mod shards;
 pub use clients::op_of;
 pub(crate) use clients::{Clients, ExecutedEntry, LastOperation, RecordedResponse, is_client};
 pub(crate) use commits::Commit;
+pub(crate) use disk::{Image, OldDisk, TermAndVote, Write, WriteOrder, splits};
 pub(crate) use links::{Inbox, MAX_SENT_PER_LINK, Request, RequestLookup};
 pub(crate) use log::{EntryLookup, Log, NO_OP, Slot};
 pub(crate) use members::Members;
 pub(crate) use per_server::PerServer;
-pub(crate) use replica::{Image, OldDisk, ReplacedEntries, Replica, TermAndVote, Write};
+pub(crate) use replica::{ReplacedEntries, Replica};
 pub(crate) use server::{DiskState, RecordedState, ServerView, Step, Trigger};
 
 use crate::coverage::Coverage;
@@ -37,6 +39,7 @@ use crate::quorum::ServerSet;
 use crate::wording::pluralize;
 use clusters::InactiveCluster;
 use commits::Commits;
+use disk::Summary;
 use links::Links;
 use raftlab_types::sorted::SortedMap;
 use replica::{Acknowledgement, Moment};
@@ -258,7 +261,7 @@ impl Context {
         if begins_incarnation {
             *view = ServerView::default();
         }
-        let begins_step = view.observe(record);
+        let begins_step = view.observe(record, self.coverage.is_kit);
 
         match record.event {
             Event::VoteRequest { term, .. } => {
@@ -306,6 +309,10 @@ impl Context {
             };
             let is_first = self.order.incarnations(record.at.node) == 1;
             replica.begin_incarnation(self.real_disks, state, record.at, is_first);
+            // A first disk is empty, unless a state or a Restored says otherwise.
+            if is_first && state.is_none() && !self.coverage.is_kit {
+                replica.restore(Image::default(), Moment { at: record.at, position });
+            }
         }
 
         self.apply_log_event(server, record);
@@ -360,15 +367,29 @@ impl Context {
             return;
         }
 
+        let write_order = self.write_order();
         let replica = self.replicas.get_mut(server);
         match record.event {
+            Event::ServerStart { .. } if at.inc == 1 => {
+                self.commits.add_initial(record.state.map_or(0, |state| state.commit_index));
+            }
             Event::Restored { term, voted_for, snap_index, snap_term, ref entries } => {
                 let vote = TermAndVote { term, voted_for };
                 replica.restore(Image::restored(vote, (snap_index, snap_term), entries), now);
+                if at.inc == 1 {
+                    self.commits.add_initial(snap_index);
+                    // Without a commit index, any entry of a bootstrapped log may be committed.
+                    if self.servers.get_mut(server).state.is_none() {
+                        self.commits.add_initial(replica.written.log.last());
+                    }
+                }
             }
             // A write at index 0 stores only the term and the vote.
             Event::LogWrite { term, voted_for, from: 0, .. } => {
                 replica.write(Write::Vote(TermAndVote { term, voted_for }), now);
+            }
+            Event::LogWrite { term, voted_for, from, ref entries } if !self.coverage.is_kit => {
+                replica.write_with_vote(TermAndVote { term, voted_for }, from, entries, now);
             }
             Event::LogWrite { from, ref entries, .. } => {
                 let slots = entries.iter().map(Slot::from).collect();
@@ -380,7 +401,13 @@ impl Context {
             Event::LogCompact { upto } => replica.write(Write::Compact { upto }, now),
             Event::Durable { term, voted_for, last_index, last_term, snap_index } => {
                 let vote = TermAndVote { term, voted_for };
-                replica.note_sync(vote, last_index, last_term, snap_index, now);
+                let summary = Summary {
+                    vote,
+                    last_index,
+                    last_term: Some(last_term),
+                    snapshot_index: snap_index,
+                };
+                replica.note_sync(summary, write_order, now);
             }
             Event::AppendEntry { to, term, prev_index, prev_term, ref entries, leader_commit } => {
                 let request = Request::new(at, term, leader_commit, prev_index, prev_term, entries);
@@ -484,6 +511,49 @@ impl Context {
             }
             _ => None,
         }
+    }
+
+    /// Explains why [`Context::current_request`] may be another request than the one that arrived.
+    /// A recorder that omits the Send of a dropped message shifts all later pairs.
+    pub(crate) fn describe_unpaired_request(&self, server: Server) -> Option<String> {
+        if self.coverage.is_kit {
+            return None;
+        }
+        let (leader, _) = self.current_request(server)?;
+        let unsent = self.links.left_unsent(leader, server)?;
+        Some(format!(
+            "cannot tell which request {server} handled: up to {unsent}, {leader} recorded more \
+             AppendEntry than Send events for it. Record a Send also for a message that is dropped"
+        ))
+    }
+
+    /// Whether a follower may confirm this index whatever the request covers, because it is
+    /// committed, and every leader has the committed entries. The labs do not allow this.
+    pub(crate) fn may_confirm_committed(&self, record: &Record, index: Index) -> bool {
+        if self.coverage.is_kit {
+            return false;
+        }
+        let Some(state) = record.state else {
+            return self.commits.predates_trace(index)
+                || self.commits.committed_before(index, record.at, &self.order);
+        };
+        // After a restart, the commit index may be behind the snapshot.
+        let log = record.server().and_then(|server| self.log(server));
+        index <= state.commit_index.max(log.map_or(0, Log::snapshot_index))
+    }
+
+    /// Whether the record makes a server the leader without an election: it is a CoordElected
+    /// directly after the server's first start. The labs do not allow this.
+    pub(crate) fn bootstraps_leader(&self, record: &Record) -> bool {
+        let started = record.server().and_then(|server| self.server(server)?.started);
+        !self.coverage.is_kit
+            && matches!(record.event, Event::CoordElected { .. })
+            && started.is_some_and(|at| at.inc == 1 && at.seq.checked_add(1) == Some(record.at.seq))
+    }
+
+    /// Returns the order in which the servers' writes reach their disks.
+    pub(crate) fn write_order(&self) -> WriteOrder {
+        if self.coverage.is_kit { WriteOrder::Total } else { WriteOrder::PerFile }
     }
 
     /// Returns the votes that a candidate received in a term.

@@ -17,7 +17,7 @@ pub(super) const RECORD: &[[&str; 3]] = &[
     ["node", "Node", "the node that records the event"],
     ["inc", "u32", "the node's incarnation: 1, and one more after each restart"],
     ["seq", "u64", "the record's number within the incarnation: 1, 2, 3 and so on, without gaps"],
-    ["t_ns", "u64", "nanoseconds since the start of a simulated run, or since 1970 on real machines. No rule of Raft reads it"],
+    ["t_ns", "u64", "nanoseconds since the start of a simulated run, or since 1970 on real machines. Of Raft's rules, only L8 reads it, to count heartbeats"],
     ["trace", "Option<Trace>", "the event's family"],
     ["action", "Action", "the event's name"],
     ["body", "Object", "the event's fields"],
@@ -83,7 +83,7 @@ pub(super) fn meaning(name: &str, rust_type: &str) -> &'static str {
         "reason" => "why the vote is refused",
         "records" => "the number of other records in the trace",
         "reply" => "the name of the command's reply",
-        "says" => "details of the message, which no rule reads",
+        "says" => "details of the message; D1 reads those about snapshots",
         "server_id" => {
             "the server that records the event. In ServerFail, Available, Unavailable, Crash, Pause \
              and Resume, the server that it is about"

@@ -1,4 +1,4 @@
-//! Test cases for E11.
+//! Test cases for E11 and E12.
 
 use super::Cases;
 use super::changes::{FIRST, SECOND, leader};
@@ -59,5 +59,18 @@ pub(super) fn cases() -> Vec<Cases> {
         .unknown("the pre-vote is missing",
             granted_by_s2(3, 1).campaign_after(1, 2, 1).lose(Action::PreVoteConfirm).end(),
             "may include a pre-vote");
-    vec![cases]
+    vec![cases, losers()]
+}
+
+#[rustfmt::skip]
+fn losers() -> Cases {
+    let lost = || Script::started(3).campaign(3, 1).election(1, 2, 1).append(1, 3, 1, (0, 0), &[]).clone();
+    let follows = || lost().appended(1, 3, 1).agree(3, 1, 1, 0).clone();
+    Cases::of("E12")
+        .fail("remains a candidate", lost().recv(3, 1).agree(3, 1, 1, 0).end(),
+            "s3 accepted AppendEntries from s1, the leader of term 1, but remained a candidate in that term.",
+            &["s3#7 still a candidate"])
+        .pass("becomes a follower", follows().end(), 1)
+        .vacuous("was a follower", Script::with_leader().copy(1, 3, 1, (0, 0), &[]).end())
+        .unknown("no state", follows().strip_state(Action::AppendConfirm).end(), "has no state")
 }

@@ -28,6 +28,9 @@ pub(crate) struct Commit {
 pub(crate) struct Commits {
     first_commits: BTreeMap<Index, Commit>,
     other_commits: FxHashMap<Index, Vec<Commit>>,
+    /// Entries up to this index may have been committed before the trace began, so their commits
+    /// are not recorded.
+    initial: Index,
 }
 
 impl Commits {
@@ -49,6 +52,16 @@ impl Commits {
             }
             Entry::Occupied(_) => self.other_commits.entry(commit.index).or_default().push(commit),
         }
+    }
+
+    /// Notes that entries up to this index may have been committed before the trace began.
+    pub(super) fn add_initial(&mut self, index: Index) {
+        self.initial = self.initial.max(index);
+    }
+
+    /// Whether this index may have been committed before the trace began.
+    pub(crate) fn predates_trace(&self, index: Index) -> bool {
+        index <= self.initial
     }
 
     /// Iterates over the commits at an index.

@@ -146,6 +146,13 @@ impl Links {
         }
     }
 
+    /// Returns the oldest AppendEntry that still had no Send after the link's last Send.
+    pub(super) fn left_unsent(&self, from: Server, to: Server) -> Option<Stamp> {
+        let link = self.0.get(from)?.get(to)?;
+        let at = link.unsent.front()?.at;
+        ((at.inc, at.seq) < link.sent.back()?.key).then_some(at)
+    }
+
     /// Returns the message whose Send record is `cause`.
     pub(crate) fn find(&self, from: Server, to: Server, cause: Stamp) -> RequestLookup<'_> {
         let Some(link) = self.0.get(from).and_then(|links| links.get(to)) else {

@@ -148,6 +148,21 @@ impl Members {
         (current.index, &current.configuration)
     }
 
+    /// Returns the last configuration of this term between the end of a log and `index`. There is
+    /// one if a single write contains several.
+    pub(crate) fn unwritten_before(
+        &self,
+        log: &Log,
+        index: Index,
+        term: Term,
+    ) -> Option<(Index, &Configuration)> {
+        let mut entries = self.entries.iter().rev();
+        let ((earlier, _), configuration) = entries.find(|((earlier, entry_term), _)| {
+            *entry_term == term && log.last() < *earlier && *earlier < index
+        })?;
+        Some((*earlier, configuration))
+    }
+
     fn periods(&self, server: Server) -> &[Period] {
         match self.servers.get(server) {
             Some(history) if !history.periods.is_empty() => &history.periods,

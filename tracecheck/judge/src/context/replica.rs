@@ -1,14 +1,15 @@
 //! One server's log and disk, across all its incarnations.
 //!
 //! Tracks what the server wrote, what is known to be on its disk, and when it first stored each
-//! entry, which is the basis for judging commits. The disk always holds a prefix of the writes. If
-//! the trace assumes durable disks, every write is durable immediately.
+//! entry, which is the basis for judging commits. If the trace assumes durable disks, every write
+//! is durable immediately.
 //!
 //! Memory grows with the log, the pending writes and the uncommitted entries.
 //!
 //! An *incarnation* is a server's life between two restarts. A *pending* write has been handed to
 //! storage, but no sync has covered it yet. A *step* is the server's reaction to one input.
 
+use super::disk::{Image, OldDisk, Pending, Summary, TermAndVote, Write, WriteOrder, splits};
 use super::log::{Log, Slot, last_of_each_term};
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
@@ -22,111 +23,6 @@ const MAX_UNSENT_CONFIRMS: usize = 1024;
 pub(crate) struct Moment {
     pub(crate) at: Stamp,
     pub(crate) position: u64,
-}
-
-/// A server's current term, and its vote in that term.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TermAndVote {
-    pub(crate) term: Term,
-    pub(crate) voted_for: Option<Server>,
-}
-
-impl TermAndVote {
-    pub(super) fn of(state: &State) -> TermAndVote {
-        TermAndVote { term: state.term, voted_for: state.voted_for }
-    }
-}
-
-/// The contents of a disk.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Image {
-    pub(crate) vote: TermAndVote,
-    pub(crate) log: Log,
-}
-
-/// A write that was handed to storage.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Write {
-    Vote(TermAndVote),
-    Entries { from: Index, slots: Vec<Slot> },
-    Snapshot { index: Index, term: Term },
-    Compact { upto: Index },
-}
-
-impl Image {
-    /// Creates an image from a `Restored` record.
-    pub(crate) fn restored(
-        vote: TermAndVote,
-        snapshot: (Index, Term),
-        entries: &[EntryId],
-    ) -> Image {
-        Image { vote, log: Log::restored(snapshot, entries) }
-    }
-
-    /// Applies a write. Returns the entries that it replaces.
-    pub(crate) fn apply(&mut self, write: &Write) -> Vec<Slot> {
-        match write {
-            Write::Vote(vote) => self.vote = *vote,
-            Write::Entries { from, slots } => return self.log.write(*from, slots),
-            Write::Snapshot { index, term } => self.log.install(*index, *term),
-            Write::Compact { upto } => self.log.compact(*upto),
-        }
-        Vec::new()
-    }
-
-    fn summary(&self) -> Summary {
-        let (last_index, last_term) = self.log.end();
-        Summary {
-            vote: self.vote,
-            last_index,
-            last_term,
-            snapshot_index: self.log.snapshot_index(),
-        }
-    }
-}
-
-/// What a `Durable` record contains: term and vote, the last entry, and the index of the snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Summary {
-    vote: TermAndVote,
-    last_index: Index,
-    last_term: Option<Term>,
-    snapshot_index: Index,
-}
-
-impl Summary {
-    /// Whether both logs end with the same entry. An unknown term counts as equal.
-    fn has_same_log(&self, other: &Summary) -> bool {
-        let terms_match = match (self.last_term, other.last_term) {
-            (Some(term), Some(other_term)) => term == other_term,
-            _ => true,
-        };
-        self.last_index == other.last_index
-            && terms_match
-            && self.snapshot_index == other.snapshot_index
-    }
-}
-
-/// A write that may not be on disk yet.
-#[derive(Clone, Debug)]
-pub(crate) struct Pending {
-    pub(crate) write: Write,
-    pub(crate) at: Stamp,
-    /// The contents of the disk after this write.
-    after: Summary,
-}
-
-/// The disk of a past incarnation.
-#[derive(Clone, Debug)]
-pub(crate) struct OldDisk {
-    /// What is known to have been on disk.
-    pub(crate) image: Image,
-    /// The last record that shows this disk state.
-    pub(crate) at: Option<Stamp>,
-    /// Later writes, in order. Any prefix of them may have reached the disk.
-    pub(crate) pending: VecDeque<Pending>,
-    /// Whether the trace fully determines the contents of this disk.
-    pub(crate) is_known: bool,
 }
 
 /// Entries that were overwritten during the current step.
@@ -274,6 +170,25 @@ impl Replica {
         }
     }
 
+    /// Adds a write of entries by another recorder than the kit. Its storage may save the term and
+    /// the vote in the same write, and may repeat entries that a snapshot has replaced.
+    pub(super) fn write_with_vote(
+        &mut self,
+        vote: TermAndVote,
+        from: Index,
+        entries: &[EntryId],
+        now: Moment,
+    ) {
+        if vote != self.written.vote {
+            self.write(Write::Vote(vote), now);
+        }
+        let log = &self.written.log;
+        let first = from.max(log.base().min(log.snapshot_index()).saturating_add(1));
+        let covered = usize::try_from(first - from).unwrap_or(usize::MAX);
+        let slots = entries.iter().skip(covered).map(Slot::from).collect();
+        self.write(Write::Entries { from: first, slots }, now);
+    }
+
     /// Returns the term that was at an index before the current step overwrote any entries.
     fn term_before_step(&self, index: Index) -> Option<Term> {
         if let Some(replaced) = &self.replaced
@@ -293,28 +208,20 @@ impl Replica {
 
     /// Updates the disk from a `Durable` record by applying the longest prefix of the pending
     /// writes that is consistent with the record.
-    pub(crate) fn note_sync(
-        &mut self,
-        vote: TermAndVote,
-        last_index: Index,
-        last_term: Term,
-        snapshot_index: Index,
-        now: Moment,
-    ) {
+    pub(super) fn note_sync(&mut self, summary: Summary, order: WriteOrder, now: Moment) {
+        if !self.has_real_disk {
+            return;
+        }
         self.disk_at = Some(now.at);
 
         // Count the synced writes. If no prefix has both the vote and the log, match the log alone.
         // The vote is taken from the record either way.
-        let summary = Summary { vote, last_index, last_term: Some(last_term), snapshot_index };
+        let vote = summary.vote;
         let count = self
             .longest_pending_prefix(|disk| disk.vote == vote && disk.has_same_log(&summary))
             .or_else(|| self.longest_pending_prefix(|disk| disk.has_same_log(&summary)));
         let Some(count) = count else {
-            // No prefix explains the record, so only the vote and the end of the log are known.
-            self.pending.clear();
-            self.disk = Image { vote, log: Log::unknown(last_index, last_term) };
-            self.is_disk_known = false;
-            return;
+            return self.note_partial_sync(summary, order, now);
         };
 
         for _ in 0..count {
@@ -324,6 +231,29 @@ impl Replica {
             }
         }
         self.disk.vote = vote;
+    }
+
+    /// Updates the disk from a `Durable` record that no prefix of the pending writes explains.
+    fn note_partial_sync(&mut self, summary: Summary, order: WriteOrder, now: Moment) {
+        let Summary { vote, last_index, last_term, snapshot_index } = summary;
+        let split = match order {
+            WriteOrder::Total => None,
+            WriteOrder::PerFile => splits(&self.disk, &self.pending, last_index, snapshot_index)
+                .find(|split| split.image.summary().has_same_log(&summary)),
+        };
+        let Some(split) = split else {
+            // Only the vote and the end of the log are known.
+            self.pending.clear();
+            self.disk = Image { vote, log: Log::unknown(last_index, last_term.unwrap_or(0)) };
+            self.is_disk_known = false;
+            return;
+        };
+
+        for write in &split.stored {
+            self.mark_durable(write, now);
+        }
+        self.disk = Image { vote, ..split.image };
+        self.pending = split.pending;
     }
 
     /// Returns the length of the longest prefix of the pending writes after which the disk

@@ -5,8 +5,8 @@
 //! the step to learn what caused a record, and what the server's state was before. An *incarnation*
 //! is a server's life between two restarts.
 
-use super::replica::TermAndVote;
-use tracecheck_schema::{EntryId, Event, Index, Kind, Record, Server, Stamp, State, Term};
+use super::disk::TermAndVote;
+use tracecheck_schema::{EntryId, Event, Index, Kind, Record, Role, Server, Stamp, State, Term};
 
 /// The cause of a server's current step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,6 +38,13 @@ pub(crate) struct Step {
     pub(crate) synced: bool,
 }
 
+impl Step {
+    /// Whether a message of this kind caused the step.
+    pub(crate) fn handles(&self, message: Kind) -> bool {
+        matches!(self.trigger, Trigger::Message { kind, .. } if kind == message)
+    }
+}
+
 /// What is known to be on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DiskState {
@@ -58,6 +65,8 @@ pub(crate) struct ServerView {
     pub(crate) disk: Option<DiskState>,
     /// The term and vote that the server started with.
     pub(crate) restored_vote: Option<TermAndVote>,
+    /// The ServerStart, or the Restored that follows it.
+    pub(super) started: Option<Stamp>,
     /// The last record whose state has another vote than the one before it.
     pub(crate) vote_changed: Option<Stamp>,
     /// The highest term in a message from a leader since the last election timeout.
@@ -76,10 +85,21 @@ pub(crate) struct ServerView {
 }
 
 impl ServerView {
+    /// Whether the server, in this state, is the leader, or has heard from its leader since its
+    /// last timeout.
+    pub(crate) fn has_live_leader(&self, state: &State) -> bool {
+        // After TimeoutNow, a server becomes a candidate although its leader is still alive.
+        let is_current = |term: Term| {
+            term == state.term
+                || state.role == Role::Candidate && term.checked_add(1) == Some(state.term)
+        };
+        state.role == Role::Leader || self.heard_leader_term.is_some_and(is_current)
+    }
+
     /// Updates the view from the next record. Returns whether the record begins a step.
     #[inline]
-    pub(super) fn observe(&mut self, record: &Record) -> bool {
-        let begins_step = self.begin_step(record);
+    pub(super) fn observe(&mut self, record: &Record, is_kit: bool) -> bool {
+        let begins_step = self.begin_step(record, is_kit);
         let at = record.at;
         if begins_step {
             self.answered = None;
@@ -95,11 +115,13 @@ impl ServerView {
                     DiskState { term, voted_for, last_index, at }
                 });
                 self.restored_vote = record.state.as_ref().map(TermAndVote::of);
+                self.started = Some(at);
             }
             Event::Restored { term, voted_for, snap_index, ref entries, .. } => {
                 let last_index = entries.last().map_or(snap_index, |EntryId(index, _, _)| *index);
                 self.disk = Some(DiskState { term, voted_for, last_index, at });
                 self.restored_vote = Some(TermAndVote { term, voted_for });
+                self.started = Some(at);
             }
             Event::Durable { term, voted_for, last_index, .. } => {
                 self.disk = Some(DiskState { term, voted_for, last_index, at });
@@ -126,12 +148,21 @@ impl ServerView {
     /// it does. A step begins with a message, a timeout, a start or a snapshot from the service,
     /// or, failing that, with a state change.
     #[inline]
-    fn begin_step(&mut self, record: &Record) -> bool {
+    fn begin_step(&mut self, record: &Record, is_kit: bool) -> bool {
         let trigger = match record.event {
             Event::Recv { kind, from, term, .. } => {
                 Some(Trigger::Message { kind, from, term, cause: record.cause })
             }
+            // Another recorder may end the previous candidacy before it records the timeout.
+            Event::CoordFail { .. } if !is_kit && self.has_begun_candidacy(record) => {
+                self.step.trigger = Trigger::Timeout;
+                None
+            }
             Event::CoordFail { .. } => Some(Trigger::Timeout),
+            // Another Raft may apply entries and take a snapshot before it answers their request.
+            Event::SnapshotTaken { .. } if !is_kit && self.is_handling_entries(record) => {
+                Some(self.step.trigger)
+            }
             Event::ServerStart { .. } | Event::SnapshotTaken { .. } => Some(Trigger::Other),
             _ => match (record.state, self.state) {
                 (Some(state), Some(previous)) if state != previous.state => Some(Trigger::Other),
@@ -152,5 +183,27 @@ impl ServerView {
         }
 
         trigger.is_some()
+    }
+
+    /// Whether the record can belong to the current step, and that step has entered a new term
+    /// without a message.
+    fn has_begun_candidacy(&self, record: &Record) -> bool {
+        let (Some(before), Some(after)) = (self.step.before, record.state) else { return false };
+        self.step.trigger == Trigger::Other
+            && self.has_state_of(record)
+            && before.state.term < after.term
+            && after.role != Role::Follower
+    }
+
+    /// Whether the record can belong to the current step, and that step has yet to confirm its
+    /// AppendEntries.
+    fn is_handling_entries(&self, record: &Record) -> bool {
+        self.step.handles(Kind::AppendRequest)
+            && self.answered.is_none()
+            && self.has_state_of(record)
+    }
+
+    fn has_state_of(&self, record: &Record) -> bool {
+        self.state.map(|last| last.state) == record.state
     }
 }

@@ -5,10 +5,10 @@
 //! server's disk held at its start or its last sync. It applies only to runs in which a crash can
 //! lose unsynced writes.
 
-use crate::context::{Context, DiskState, Inbox, Replica, TermAndVote, Write};
+use crate::context::{Context, DiskState, Inbox, Replica, TermAndVote, Trigger, Write};
 use crate::needs::Need::{Events, If, InPart, Shows};
 use crate::needs::{Detail, Occasion, REQUESTS, STORED_LOGS, SYNCS, VOTES};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::message_name;
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
@@ -31,16 +31,44 @@ A common bug is to send the reply before the write, or without it. Having enough
 sufficient: they must be the acknowledged entries, not the ones they replaced. Acknowledging a snapshot has the
 same requirements as acknowledging the entries it covers.",
     example: include_str!("examples/D1.jsonl"),
-    wants: Wants::Only(&[Action::Send, Action::Recv]),
+    wants: Wants::Only(&[Action::Send, Action::Recv, Action::SnapshotWrite]),
     needs: &[Events(&[Action::AppendConfirm]), SYNCS, REQUESTS, VOTES, STORED_LOGS, InPart(&[Shows(Detail::VotesFor), Shows(Detail::MatchIndex), If(Occasion::Install, &[Shows(Detail::Says)])])],
     make: || Box::new(SyncBeforeSend::default()),
 };
 
 #[derive(Default)]
 struct SyncBeforeSend {
-    /// The snapshot index of each chunk that has been received but not yet answered. Replies are
-    /// sent in the order the chunks arrived.
-    chunks: SortedMap<Inbox, VecDeque<Index>>,
+    transfers: SortedMap<Inbox, Transfer>,
+}
+
+/// The InstallSnapshot requests from one leader.
+#[derive(Default)]
+struct Transfer {
+    /// The requests without a reply. Replies are sent in the order the requests arrived.
+    unanswered: VecDeque<Chunk>,
+    /// A reply whose verdict depends on which request it answers. That is certain only once every
+    /// request has a reply, because a server may ignore one.
+    doubtful_reply: Option<Stamp>,
+}
+
+/// An InstallSnapshot request.
+#[derive(Clone, Copy)]
+struct Chunk {
+    /// The last index of its snapshot, if the message shows it.
+    upto: Option<Index>,
+    /// The last index of the snapshot that the receiver adopted while it handled the request.
+    adopted: Option<Index>,
+}
+
+impl Chunk {
+    /// Returns the last index of the snapshot that a reply with these details acknowledges.
+    fn acknowledged(self, says: Option<Says>) -> Option<Index> {
+        match says {
+            Some(Says::Installed) => self.upto.or(self.adopted),
+            Some(_) => None,
+            None => self.adopted,
+        }
+    }
 }
 
 /// Data that a message depends on but that is not on disk yet.
@@ -82,7 +110,9 @@ impl Outgoing<'_> {
         if self.disk.term != self.term {
             return None;
         }
-        self.check_vote().or_else(|| self.check_snapshot()).or_else(|| self.check_entries())
+        self.check_vote()
+            .or_else(|| self.check_snapshot(self.snapshot?))
+            .or_else(|| self.check_entries())
     }
 
     /// Describes a message whose term is not on disk.
@@ -131,18 +161,21 @@ impl Outgoing<'_> {
         })
     }
 
-    /// Checks that the disk reaches the end of an acknowledged snapshot.
-    fn check_snapshot(&self) -> Option<UnsyncedData> {
-        let upto = self.snapshot?;
-        if self.disk.last_index >= upto {
-            return None;
-        }
+    /// Checks that the disk has an acknowledged snapshot, or the entries that it covers.
+    fn check_snapshot(&self, upto: Index) -> Option<UnsyncedData> {
+        let on_disk = if self.disk.last_index < upto {
+            format!("its disk had entries only up to {}", self.disk.last_index)
+        } else {
+            // The snapshot may be about to replace a longer log that conflicts with it.
+            let replica = self.replica.filter(|replica| replica.is_known())?;
+            let durable_term = replica.durable().log.term_at(upto)?;
+            if durable_term == replica.written.log.term_at(upto)? {
+                return None;
+            }
+            format!("entry {upto} on its disk had term {durable_term}")
+        };
         Some(UnsyncedData {
-            action: format!(
-                "acknowledged the snapshot up to entry {upto} while its disk had entries only up \
-                 to {}",
-                self.disk.last_index
-            ),
+            action: format!("acknowledged the snapshot up to entry {upto} while {on_disk}"),
             required: format!("the snapshot up to entry {upto}"),
             write: self.pending_write_of_entry(upto),
         })
@@ -151,7 +184,7 @@ impl Outgoing<'_> {
     /// Checks that the acknowledged entries are on disk.
     fn check_entries(&self) -> Option<UnsyncedData> {
         let matched = self.match_index?;
-        if !self.kind.is_reply() {
+        if self.kind != Kind::AppendReply {
             return None;
         }
         if self.disk.last_index < matched {
@@ -227,25 +260,66 @@ impl Outgoing<'_> {
 }
 
 impl SyncBeforeSend {
-    /// Pairs snapshot chunks with their replies. If the record is a reply that acknowledges a whole
-    /// snapshot, returns the snapshot's last index.
-    fn track_snapshot_chunks(&mut self, server: Server, record: &Record) -> Option<Index> {
+    /// Notes an InstallSnapshot request, or the snapshot that a server adopts because of one.
+    fn note_request(&mut self, cx: &Context, server: Server, record: &Record) {
         match record.event {
-            Event::Recv {
-                kind: Kind::InstallRequest,
-                from,
-                says: Some(Says::Chunk { upto, .. }),
-                ..
-            } => {
-                self.chunks.get_or_default(Inbox::new(server, record, from)).push_back(upto);
-                None
+            Event::Recv { kind: Kind::InstallRequest, from, says, .. } => {
+                let upto =
+                    if let Some(Says::Chunk { upto, .. }) = says { Some(upto) } else { None };
+                // The state shows the snapshot even if the reply is recorded before the write.
+                let before =
+                    cx.state_before_step(server).map_or(Index::MAX, |state| state.last_index);
+                let adopted =
+                    record.state.map(|state| state.last_index).filter(|last| *last > before);
+                let transfer = self.transfers.get_or_default(Inbox::new(server, record, from));
+                transfer.unanswered.push_back(Chunk { upto, adopted });
             }
-            Event::Send { kind: Kind::InstallReply, to, says, .. } => {
-                let upto = self.chunks.get_mut(&Inbox::new(server, record, to))?.pop_front();
-                if says == Some(Says::Installed) { upto } else { None }
+            Event::SnapshotWrite { index, .. } => {
+                if let Trigger::Message { kind: Kind::InstallRequest, from, .. } =
+                    cx.step(server).trigger
+                    && let Some(transfer) =
+                        self.transfers.get_mut(&Inbox::new(server, record, from))
+                    && let Some(chunk) = transfer.unanswered.back_mut()
+                {
+                    chunk.adopted = Some(index);
+                }
             }
-            _ => None,
+            _ => {}
         }
+    }
+}
+
+impl Transfer {
+    /// Pairs a reply with its request. Returns the last index of the snapshot that it acknowledges.
+    fn answer(
+        &mut self,
+        cx: &Context,
+        reply: &Outgoing<'_>,
+        says: Option<Says>,
+        at: Stamp,
+    ) -> Option<Index> {
+        let oldest = self.unanswered.pop_front();
+        if self.unanswered.is_empty() {
+            self.doubtful_reply = None;
+        }
+        if reply.match_index.is_some() {
+            return reply.match_index;
+        }
+
+        // The labs require a reply to every request.
+        let oldest = oldest?;
+        if cx.coverage.is_kit || self.unanswered.is_empty() {
+            return oldest.acknowledged(says);
+        }
+
+        let is_unsynced = |chunk: &Chunk| {
+            chunk.acknowledged(says).is_some_and(|upto| reply.check_snapshot(upto).is_some())
+        };
+        if self.unanswered.iter().any(is_unsynced) {
+            self.doubtful_reply.get_or_insert(at);
+        }
+        // Unless the oldest request had an effect, it may have been ignored.
+        oldest.adopted.and(oldest.acknowledged(says))
     }
 }
 
@@ -255,11 +329,10 @@ impl Rule for SyncBeforeSend {
             return;
         }
         let Some(server) = cx.judged(record) else { return };
-        let snapshot = self.track_snapshot_chunks(server, record);
 
         // Judge every message except a request for pre-votes, which promises nothing.
-        let Event::Send { kind, to, term, votes_for, match_index, .. } = record.event else {
-            return;
+        let Event::Send { kind, to, term, votes_for, match_index, says } = record.event else {
+            return self.note_request(cx, server, record);
         };
         if kind == Kind::PreVoteRequest {
             return;
@@ -272,13 +345,28 @@ impl Rule for SyncBeforeSend {
             });
         };
         let replica = cx.replica(server);
-        let message =
-            Outgoing { server, kind, term, votes_for, match_index, snapshot, disk, replica };
+        let mut message =
+            Outgoing { server, kind, term, votes_for, match_index, snapshot: None, disk, replica };
+        if kind == Kind::InstallReply {
+            let transfer = self.transfers.get_or_default(Inbox::new(server, record, to));
+            message.snapshot = transfer.answer(cx, &message, says, record.at);
+        }
         let Some(unsynced) = message.find_unsynced() else { return tally.met() };
 
         let failure = message
             .failure(unsynced, view.and_then(|view| view.answered))
             .shown_by(record.at, format!("the message to {to} is sent"));
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Durable", failure);
+    }
+
+    fn finish(&mut self, _cx: &Context, _end: End, tally: &mut Tally) {
+        if let Some(at) = self.transfers.values().find_map(|transfer| transfer.doubtful_reply) {
+            tally.unknown(|| {
+                format!(
+                    "cannot tell whether {at} acknowledges an unsynced snapshot: some InstallSnapshot \
+                     requests have no reply. Record `matchIndex` in the Send of such a reply"
+                )
+            });
+        }
     }
 }

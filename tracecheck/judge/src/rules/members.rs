@@ -78,8 +78,17 @@ fn appended_configuration<'a>(
     }
 
     let new = Configuration::from_sets(voters, voters_outgoing, learners);
-    let (old_index, old) = cx.members.configuration_of(leader);
+    let in_same_write = cx.members.unwritten_before(log, index, entry_term);
+    let (old_index, old) = in_same_write.unwrap_or_else(|| cx.members.configuration_of(leader));
+    if is_no_op(cx, old, &new) {
+        return None;
+    }
     Some(AppendedConfiguration { leader, state, log, index, new, old_index, old })
+}
+
+/// Whether an entry only repeats the configuration. Other Rafts begin a term with such an entry.
+fn is_no_op(cx: &Context, old: &Configuration, new: &Configuration) -> bool {
+    !cx.coverage.is_kit && old == new
 }
 
 pub(super) fn format_servers(servers: &ServerSet) -> String {
@@ -100,7 +109,7 @@ impl Rule for SafeTransitions {
             // Switching to either set is safe: a majority of either set overlaps every joint
             // quorum.
             (true, false) => new.voters == old.voters || new.voters == old.outgoing,
-            (true, true) => new == *old,
+            (true, true) => new.voters == old.voters && new.outgoing == old.outgoing,
             (false, false) => new.voters.count_differences(&old.voters) <= 1,
         };
         if allowed {
@@ -181,7 +190,7 @@ fn check_first_commit(cx: &Context, record: &Record) -> Option<Failure> {
     let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return None };
     let [old, new, ..] = cx.members.used_in_step(leader) else { return None };
     let is_first = entry_term == term && cx.log(leader)?.term_at(index.checked_sub(1)?)? < term;
-    if !is_first {
+    if !is_first || is_no_op(cx, &old.configuration, &new.configuration) {
         return None;
     }
 

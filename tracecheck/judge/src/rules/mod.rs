@@ -27,7 +27,7 @@ mod system;
 
 use crate::rule::RuleInfo;
 
-static CATALOGUE: [RuleInfo; 59] = [
+static CATALOGUE: [RuleInfo; 60] = [
     integrity::T1,
     integrity::T2,
     integrity::T3,
@@ -47,6 +47,7 @@ static CATALOGUE: [RuleInfo; 59] = [
     elections::stale::E9,
     elections::grants::E10,
     elections::campaigns::E11,
+    elections::losers::E12,
     durability::D1,
     log::append::L1,
     log::confirms::L2,

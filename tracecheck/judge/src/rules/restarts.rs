@@ -5,7 +5,7 @@
 //! and that the state matches it. An `Image` is the contents of a disk: term, vote, snapshot and
 //! log. The `OldDisk` is the image as of the last sync, with the writes issued after it.
 
-use crate::context::{Context, Image, OldDisk, PerServer, TermAndVote};
+use crate::context::{Context, Image, OldDisk, PerServer, TermAndVote, Write, WriteOrder, splits};
 use crate::needs::Need::{Events, If};
 use crate::needs::{Occasion, STORED_LOGS, SYNCS, VOTES};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
@@ -22,7 +22,8 @@ pub(crate) const L9: RuleInfo = RuleInfo {
     explanation: "\
 A server that crashes loses everything that was only in memory. Everything that a sync covered is still there
 afterwards. Because a disk writes in order, the first few writes after that sync may be there too. A restarted
-server has to learn everything else again.
+server has to learn everything else again. Outside the labs, the vote, the snapshot and the log may be
+separate files, and a crash may keep only the first entries of a write.
 So it starts with the term, the vote, the snapshot and the log from its disk, and with nothing else.
 Common bugs: writing the log but not the vote; restoring the log but not the snapshot before it; writing
 appended entries but not truncations.",
@@ -137,7 +138,11 @@ fn difference(before: &Image, actual: &Image) -> Option<Difference> {
 /// Checks that a disk could have these contents after a restart: everything up to its last sync,
 /// possibly followed by a prefix of the later writes. If not, returns how the contents differ from
 /// the last sync.
-fn check_possible_disk(old: &OldDisk, restored: &Image) -> Result<(), Difference> {
+fn check_possible_disk(
+    old: &OldDisk,
+    restored: &Image,
+    order: WriteOrder,
+) -> Result<(), Difference> {
     let Some(description) = difference(&old.image, restored) else { return Ok(()) };
     let mut image = old.image.clone();
     for pending in &old.pending {
@@ -146,7 +151,21 @@ fn check_possible_disk(old: &OldDisk, restored: &Image) -> Result<(), Difference
             return Ok(());
         }
     }
+    if order == WriteOrder::PerFile && is_possible_per_file(old, restored) {
+        return Ok(());
+    }
     Err(description)
+}
+
+/// Whether a crash can leave these contents under [`WriteOrder::PerFile`].
+fn is_possible_per_file(old: &OldDisk, restored: &Image) -> bool {
+    let Image { vote, ref log } = *restored;
+    let is_vote_written = old.pending.iter().any(|pending| pending.write == Write::Vote(vote));
+    if vote != old.image.vote && !is_vote_written {
+        return false;
+    }
+    splits(&old.image, &old.pending, log.last(), log.snapshot_index())
+        .any(|split| difference(&Image { vote, ..split.image }, restored).is_none())
 }
 
 /// Whether a term or a vote has been taken back, which no correct write does.
@@ -226,7 +245,7 @@ impl Restarts {
                 )
             });
         }
-        let Err(difference) = check_possible_disk(old, restored) else {
+        let Err(difference) = check_possible_disk(old, restored, cx.write_order()) else {
             return judge_start_state(server, start, restored, at, tally);
         };
 

@@ -5,12 +5,12 @@
 //! only a *digest* (a hash) of its data. A *scripted* server is played by the test, and need not
 //! record what it does.
 
-use crate::context::{Context, PerServer, Trigger};
+use crate::context::{Context, EntryLookup, NO_OP, PerServer, Trigger};
 use crate::needs::Need::{Events, InPart};
 use crate::needs::{CAUSES, INSTALLS, LOGS, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
-use rustc_hash::FxHashMap;
-use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, Term};
+use rustc_hash::{FxHashMap, FxHashSet};
+use tracecheck_schema::{Action, Event, Index, Kind, Record, Server, Stamp, Term};
 
 pub(crate) const L10: RuleInfo = RuleInfo {
     id: "L10",
@@ -45,15 +45,12 @@ log in one write and storing the snapshot in a later one.",
 #[derive(Default)]
 struct ValidSnapshots {
     servers: PerServer<SnapshotProgress>,
-    /// Entries up to this index were committed before the trace started, so their commits are not
-    /// recorded.
-    initial_commit_index: Index,
 }
 
 /// The progress of one incarnation of a server.
 #[derive(Default)]
 struct SnapshotProgress {
-    /// The last index that was delivered to its service.
+    /// The last index that was delivered to its service, or that its snapshot covers.
     applied: Option<RecordedIndex>,
     /// The last snapshot that it wrote or restored.
     written: Option<RecordedIndex>,
@@ -83,8 +80,7 @@ impl ValidSnapshots {
         // leader, which records no commits, may have made them.
         let is_from_scripted_server =
             matches!(cx.step(server).trigger, Trigger::Message { from, .. } if !cx.is_judged(from));
-        if index <= self.initial_commit_index || is_from_scripted_server || cx.has_scripted_server()
-        {
+        if cx.commits.predates_trace(index) || is_from_scripted_server || cx.has_scripted_server() {
             return None;
         }
 
@@ -115,6 +111,10 @@ impl ValidSnapshots {
         if before.last_index <= index || after.last_index >= before.last_index {
             return None;
         }
+        // Another Raft may store its own snapshot while a leader's entries replace others.
+        if !cx.coverage.is_kit && cx.step(server).handles(Kind::AppendRequest) {
+            return None;
+        }
         // It has to remove them if the log conflicts with the snapshot.
         if cx.replica(server)?.matching_snapshot != Some(index) {
             return None;
@@ -131,6 +131,45 @@ impl ValidSnapshots {
         );
         let note = format!("the last index changes from {last} to {}", after.last_index);
         Some(failure.shown_by(record.at, note))
+    }
+
+    /// Checks that the service had received every operation that its snapshot covers.
+    fn check_applied(
+        &mut self,
+        cx: &Context,
+        server: Server,
+        index: Index,
+        at: Stamp,
+    ) -> Option<Failure> {
+        // The labs check the contents of the snapshot instead.
+        if cx.coverage.is_kit {
+            return None;
+        }
+        let applied = &mut self.servers.get_mut(server).applied;
+        if applied.is_some_and(|applied| applied.index >= index) {
+            return None;
+        }
+        // Before its first Apply, a service may have state of which the trace shows nothing.
+        let applied = applied.replace(RecordedIndex { index, at })?;
+        if !cx.coverage.has(Action::Apply) {
+            return None;
+        }
+
+        let log = cx.log(server)?;
+        let is_operation = |index: &Index| matches!(log.at(*index), EntryLookup::Entry(slot) if slot.operation != NO_OP);
+        let first = applied.index.max(log.base()).saturating_add(1);
+        let skipped = (first..=index.min(log.last())).find(is_operation)?;
+        let failure = Failure::new(
+            format!(
+                "{server} took a snapshot up to entry {index}, but had not applied entry {skipped}."
+            ),
+            format!(
+                "{server} should have ended the snapshot at the last entry that it had applied. If \
+                 it did, record Apply before the service receives the entry."
+            ),
+        );
+        let failure = failure.shown_by(applied.at, format!("applied up to {}", applied.index));
+        Some(failure.shown_by(at, "taken"))
     }
 
     /// Checks that installing a snapshot does not roll the server back.
@@ -155,7 +194,13 @@ impl ValidSnapshots {
     }
 
     /// Checks that the log is compacted only after the snapshot is written.
-    fn check_compaction(&self, server: Server, upto: Index, at: Stamp) -> Option<Failure> {
+    fn check_compaction(
+        &self,
+        cx: &Context,
+        server: Server,
+        upto: Index,
+        at: Stamp,
+    ) -> Option<Failure> {
         let written = self.servers.get(server).and_then(|progress| progress.written);
         if written.is_some_and(|snapshot| upto <= snapshot.index) || upto == 0 {
             return None;
@@ -165,9 +210,14 @@ impl ValidSnapshots {
             Some(RecordedIndex { index, .. }) => format!("its last snapshot ends at entry {index}"),
             None => "it had not written a snapshot".to_owned(),
         };
+        let advice = if cx.coverage.is_kit {
+            ""
+        } else {
+            " If one write does both, record SnapshotWrite first."
+        };
         let mut failure = Failure::new(
             format!("{server} compacted its log up to entry {upto}, but {actual}."),
-            format!("{server} should have written a snapshot up to entry {upto} first."),
+            format!("{server} should have written a snapshot up to entry {upto} first.{advice}"),
         );
         if let Some(snapshot) = written {
             failure =
@@ -187,21 +237,10 @@ impl Rule for ValidSnapshots {
         }
 
         let failure = match record.event {
-            Event::ServerStart { .. } if at.inc == 1 => {
-                self.initial_commit_index = self
-                    .initial_commit_index
-                    .max(record.state.map_or(0, |state| state.commit_index));
-                return;
-            }
-            Event::Restored { snap_index, .. } => {
-                if at.inc == 1 {
-                    self.initial_commit_index = self.initial_commit_index.max(snap_index);
-                }
-                self.servers.get_mut(server).written = if snap_index > 0 {
-                    Some(RecordedIndex { index: snap_index, at })
-                } else {
-                    None
-                };
+            Event::Restored { snap_index, .. } if snap_index > 0 => {
+                let snapshot = Some(RecordedIndex { index: snap_index, at });
+                *self.servers.get_mut(server) =
+                    SnapshotProgress { applied: snapshot, written: snapshot };
                 return;
             }
             Event::Apply { index, .. } => {
@@ -211,10 +250,12 @@ impl Rule for ValidSnapshots {
             Event::SnapshotTaken { index, .. } => {
                 let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
                 check_taken(server, index, state.commit_index, at)
+                    .or_else(|| self.check_applied(cx, server, index, at))
             }
             Event::SnapshotWrite { index, .. } => {
                 self.servers.get_mut(server).written = Some(RecordedIndex { index, at });
                 self.check_suffix_kept(cx, server, index, record)
+                    .or_else(|| check_not_outdated(cx, server, index, at))
                     .or_else(|| self.check_committed(cx, server, index, at))
             }
             Event::SnapshotInstalled { index, .. } => {
@@ -222,7 +263,7 @@ impl Rule for ValidSnapshots {
                 let failure = failure.or_else(|| self.check_suffix_kept(cx, server, index, record));
                 failure.or_else(|| self.check_committed(cx, server, index, at))
             }
-            Event::LogCompact { upto } => self.check_compaction(server, upto, at),
+            Event::LogCompact { upto } => self.check_compaction(cx, server, upto, at),
             _ => return,
         };
 
@@ -233,6 +274,26 @@ impl Rule for ValidSnapshots {
             failure,
         );
     }
+}
+
+/// Checks that a leader's snapshot does not replace a newer one whose entries are gone from the log.
+fn check_not_outdated(cx: &Context, server: Server, index: Index, at: Stamp) -> Option<Failure> {
+    if cx.coverage.is_kit || !cx.step(server).handles(Kind::InstallRequest) {
+        return None;
+    }
+    let log = cx.log(server)?;
+    let compacted = log.base().min(log.snapshot_index());
+    if index >= compacted {
+        return None;
+    }
+    let failure = Failure::new(
+        format!(
+            "{server} stored a snapshot up to entry {index}, but had already compacted its log up \
+             to entry {compacted}."
+        ),
+        format!("{server} should have ignored a snapshot that is older than its own."),
+    );
+    Some(failure.shown_by(at, format!("back to entry {index}")))
 }
 
 /// Checks that a service's snapshot covers only committed entries.
@@ -287,6 +348,8 @@ struct UnchangedSnapshots {
     /// The index of the snapshot that a server had before the trace began, until the server passes
     /// a snapshot to its service.
     preloaded: PerServer<Option<Index>>,
+    /// The indexes of the snapshots that servers found on disk. Their creation may be unrecorded.
+    restored: FxHashSet<Index>,
 }
 
 /// A snapshot as the record `at` describes it.
@@ -332,11 +395,33 @@ impl UnchangedSnapshots {
 
     /// Judges the data of a copy, and then everything that applies to an original.
     fn judge_copy(&mut self, cx: &Context, server: Server, snapshot: Snapshot, tally: &mut Tally) {
-        if let Some(failure) = self.check_data(server, snapshot) {
+        let failure = self.check_data(server, snapshot);
+        if let Some(failure) = failure.or_else(|| self.check_origin(cx, server, snapshot.index)) {
             let claim = format!("the creation of {server}'s snapshot");
             return tally.fail_unless_missing(cx.missing(), claim, snapshot.add_to(failure));
         }
         self.judge_original(cx, server, snapshot, tally);
+    }
+
+    /// Checks that some service created the snapshot that a leader has sent. The labs' scenarios
+    /// may create their own.
+    fn check_origin(&self, cx: &Context, server: Server, index: Index) -> Option<Failure> {
+        let may_be_unrecorded = cx.coverage.is_kit
+            || !cx.coverage.has(Action::SnapshotTaken)
+            || cx.has_scripted_server()
+            || cx.commits.predates_trace(index)
+            || self.restored.contains(&index);
+        let is_received = cx.step(server).handles(Kind::InstallRequest);
+        if may_be_unrecorded || !is_received || !self.originals_at(index).is_empty() {
+            return None;
+        }
+        Some(Failure::new(
+            format!(
+                "{server} has a snapshot up to entry {index}, but no server had taken one there."
+            ),
+            "The snapshot should have kept the index of its SnapshotTaken. A leader records that \
+             event also for a snapshot that it creates only to send it.",
+        ))
     }
 
     /// Checks that a copy has the data of an original with the same index.
@@ -455,8 +540,11 @@ impl Rule for UnchangedSnapshots {
         let at = record.at;
 
         match record.event {
-            Event::Restored { snap_index, .. } if at.inc == 1 => {
-                *self.preloaded.get_mut(server) = Some(snap_index);
+            Event::Restored { snap_index, .. } => {
+                self.restored.insert(snap_index);
+                if at.inc == 1 {
+                    *self.preloaded.get_mut(server) = Some(snap_index);
+                }
             }
             Event::SnapshotTaken { index, term, digest } => {
                 let snapshot = Snapshot { index, term, digest, at };

@@ -286,6 +286,7 @@ impl Rule for OneOutcome {
                 )
                 .shown_by(last.at, format!("has {outcome}"))
             }
+            None if cx.bootstraps_leader(record) => return,
             None => Failure::new(
                 format!("{server} recorded {name} for term {term} without a Proposal for it."),
                 format!("{server} should have become a candidate in term {term} first."),

@@ -270,9 +270,10 @@ impl Rule for Consistent {
                 self.note_entries_written(cx, server, from, entries.len());
                 check_indexes(record, from.max(1), entries)
             }
-            Event::Restored { ref entries, .. } => {
+            Event::Restored { snap_index, ref entries, .. } => {
                 let Some(EntryId(first, ..)) = entries.first() else { return };
-                check_indexes(record, *first, entries)
+                // The entries may overlap the snapshot, but must leave no hole after it.
+                check_indexes(record, snap_index.saturating_add(1).min(*first), entries)
             }
             Event::Durable { .. } => {
                 self.writes.get_mut(server).check_sync(cx, server, &record.event)

@@ -192,6 +192,11 @@ impl Rule for AnswersRequests {
                 self.followers.get_mut(server).unanswered += 1;
                 return;
             }
+            Event::AppendConfirm { to, term, match_index }
+                if cx.may_confirm_committed(record, match_index) =>
+            {
+                (to, term, 0)
+            }
             Event::AppendConfirm { to, term, match_index } => (to, term, match_index),
             Event::AppendReject { to, term } => (to, term, 0),
             _ => return,

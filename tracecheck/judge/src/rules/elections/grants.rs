@@ -5,7 +5,7 @@ use crate::needs::Need::{Events, InPart, Shows};
 use crate::needs::{ARRIVALS, CAUSES, Detail, VOTERS, VOTES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{candidate_name, describe_log_end};
-use tracecheck_schema::{Action, Event, Record, RejectReason, Role, Server, Stamp, State, Term};
+use tracecheck_schema::{Action, Event, Record, RejectReason, Server, Stamp, State, Term};
 
 /// Whether the candidate's log is at least as up to date as the voter's (§5.4.1). The terms of the
 /// last entries are compared first, then the lengths.
@@ -263,15 +263,7 @@ impl RefusedVote<'_> {
     /// Checks that the voter is the leader, or has heard from its leader since its last timeout.
     fn check_live_leader(&self) -> Option<Failure> {
         let view = self.cx.server(self.voter)?;
-
-        // After TimeoutNow, a server becomes a candidate although its leader is still alive.
-        let is_current = |term: Term| {
-            term == self.voter_state.term
-                || self.voter_state.role == Role::Candidate
-                    && term.checked_add(1) == Some(self.voter_state.term)
-        };
-        let has_live_leader = view.heard_leader_term.is_some_and(is_current);
-        if self.voter_state.role == Role::Leader || has_live_leader {
+        if view.has_live_leader(&self.voter_state) {
             return None;
         }
 

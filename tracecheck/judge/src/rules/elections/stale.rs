@@ -110,6 +110,21 @@ impl Rule for IgnoresStaleMessages {
             return tally.met();
         }
 
+        // A leader that loses its quorum steps down in a step that may have left no record.
+        let as_follower = State { role: Role::Follower, leader_id: None, ..before };
+        if before.role == Role::Leader
+            && after == as_follower
+            && !cx.coverage.has(Action::CoordStepDown)
+        {
+            return tally.unknown(|| {
+                format!(
+                    "cannot tell whether {server} stepped down before the stale message at {}, or \
+                     because of it. Record CoordStepDown",
+                    record.at
+                )
+            });
+        }
+
         let message = format!(
             "{server} received {} with stale term {term} while it was in term {}, and {}.",
             message_name(*kind),

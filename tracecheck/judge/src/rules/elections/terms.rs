@@ -53,8 +53,8 @@ struct ServerTerms {
 impl Rule for MonotonicTerms {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
-        let is_sync = matches!(record.event, Event::Durable { .. });
-        if (record.state.is_none() && !is_sync) || !cx.is_judged(server) {
+        let has_own_term = matches!(record.event, Event::Durable { .. } | Event::Proposal { .. });
+        if (record.state.is_none() && !has_own_term) || !cx.is_judged(server) {
             return;
         }
 
@@ -309,13 +309,11 @@ impl Rule for AdoptsHigherTerms {
         let Some(server) = cx.judged(record) else { return };
         let ignored = self.ignored.get_mut(server);
 
-        // A refusal because of a live leader excuses the ignored request. Another recorder need not
-        // state the reason.
+        // A refusal because of a live leader excuses the ignored request.
         if let Event::VoteReject { candidate_server_id, term, reason, .. } = record.event {
             let is_answer = ignored
                 .is_some_and(|message| message.from == candidate_server_id && message.term == term);
-            let is_unstated = reason.is_none() && !cx.coverage.is_kit;
-            if is_answer && (reason == Some(RejectReason::LiveLeader) || is_unstated) {
+            if is_answer && reason == Some(RejectReason::LiveLeader) {
                 *ignored = None;
                 tally.met();
             }
@@ -351,12 +349,17 @@ impl Rule for AdoptsHigherTerms {
         }
 
         let message = IgnoredTerm { server, kind, from, term, own_term: state.term, at: record.at };
-        if kind == Kind::VoteRequest {
-            // A server with a live leader may ignore the term, so wait for its reply.
-            *ignored = Some(message);
-        } else {
-            tally.fail(message.failure());
+        if kind != Kind::VoteRequest {
+            return tally.fail(message.failure());
         }
+
+        // A server with a live leader may ignore the term. In the labs, its reply must say so.
+        // Another Raft may give no reason, or drop the request.
+        if !cx.coverage.is_kit && cx.server(server).is_some_and(|view| view.has_live_leader(&state))
+        {
+            return tally.met();
+        }
+        *ignored = Some(message);
     }
 
     fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {

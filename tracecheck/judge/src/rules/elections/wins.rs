@@ -51,7 +51,7 @@ impl Rule for WinsWithQuorum {
                 let is_already_judged = *self.accepted.get_mut(server) == Some(term);
                 let is_second_leader = self.last_elected == Some(term);
                 self.last_elected = Some(term);
-                if is_already_judged || is_second_leader {
+                if is_already_judged || is_second_leader || cx.bootstraps_leader(record) {
                     return;
                 }
                 term

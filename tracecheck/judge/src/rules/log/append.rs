@@ -1,7 +1,7 @@
 //! When entries may be replaced: never by a leader (L1), and by a follower only on a conflict
 //! (L11).
 
-use crate::context::{Context, ReplacedEntries, RequestLookup, Slot, Trigger};
+use crate::context::{Context, ReplacedEntries, RequestLookup, Slot};
 use crate::needs::{LOGS, REQUESTS, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, Term};
@@ -35,6 +35,17 @@ fn replaced_entries<'a>(
     cx.replica(server)?.replaced.as_ref().filter(|replaced| replaced.at == record.at)
 }
 
+/// Returns the entries of a write at `from`, without those before the replaced ones. A snapshot
+/// covers those.
+fn replacements<'a>(
+    replaced: &ReplacedEntries,
+    from: Index,
+    entries: &'a [EntryId],
+) -> &'a [EntryId] {
+    let covered = usize::try_from(replaced.from.saturating_sub(from)).unwrap_or(usize::MAX);
+    entries.get(covered..).unwrap_or(&[])
+}
+
 /// Returns how many of the replaced entries were rewritten unchanged.
 fn count_unchanged(replaced: &ReplacedEntries, written: &[EntryId]) -> usize {
     let new = written.iter().map(Slot::from);
@@ -64,13 +75,14 @@ impl Rule for AppendOnly {
         }
 
         let Some(replaced) = replaced_entries(cx, server, record) else { return tally.met() };
+        let entries = replacements(replaced, *from, entries);
         let unchanged = count_unchanged(replaced, entries);
         if unchanged == replaced.slots.len() {
             return tally.met();
         }
 
-        let first = from + unchanged as Index;
-        let last = from + replaced.slots.len() as Index - 1;
+        let first = replaced.from + unchanged as Index;
+        let last = replaced.from + replaced.slots.len() as Index - 1;
         let range = format_range(first, last);
         let verb = if unchanged < entries.len() { "replaced" } else { "removed" };
         let failure = Failure::new(
@@ -134,6 +146,7 @@ fn leader_entry(
     match cx.current_request(server) {
         Some((_, RequestLookup::Request(request))) => match request.term_at(from) {
             Some(term) => LeaderEntry::Entry { term, request: Some(request.at) },
+            None if cx.describe_unpaired_request(server).is_some() => written,
             None => LeaderEntry::NotCovered(request.at),
         },
         // Without the request, the write itself is the only evidence.
@@ -155,21 +168,20 @@ impl Rule for ReplacesOnConflict {
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
 
         // L1 judges a leader's writes, and L10 judges entries replaced by a snapshot.
-        let is_install =
-            matches!(cx.step(server).trigger, Trigger::Message { kind: Kind::InstallRequest, .. });
-        if state.role == Role::Leader || is_install {
+        if state.role == Role::Leader || cx.step(server).handles(Kind::InstallRequest) {
             return;
         }
 
         // A server may rewrite all entries in a message, including those that it already has.
+        let entries = replacements(replaced, *from, entries);
         let unchanged = count_unchanged(replaced, entries);
         let Some(old) = replaced.slots.get(unchanged) else { return tally.met() };
 
         // From here on, consider only the part of the write that changes the log.
         let entries = &entries[unchanged..];
         let first_written = entries.first().map(Slot::from);
-        let last = *from + replaced.slots.len() as Index - 1;
-        let from = *from + unchanged as Index;
+        let last = replaced.from + replaced.slots.len() as Index - 1;
+        let from = replaced.from + unchanged as Index;
         let range = format_range(from, last);
 
         // Accept the write if the leader's entry conflicts with the first replaced one.

@@ -3,7 +3,7 @@
 use crate::context::{Context, EntryLookup, NO_OP, PerServer};
 use crate::needs::Need::{Events, If, InPart};
 use crate::needs::{COMMIT, INSTALLS, LOGS, STATES};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use std::collections::BTreeSet;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp};
 
@@ -20,7 +20,7 @@ The service receives every operation exactly once and in log order, so lastAppli
 Only a leader's no-op is skipped: it has an index, but contains no operation. After a restart, the service
 starts from its snapshot, or empty, and receives all later entries again.
 A server may apply an entry late, for example after its own sync, but within 30 heartbeats. AppendEntries messages
-that are less than 25 ms apart count as one heartbeat.
+that are less than 25 ms apart count as one heartbeat. Outside the labs, it has until the run ends.
 Common bugs: two tasks that apply entries concurrently; applying entries up to the end of the log instead of up
 to commitIndex; not applying the last committed entry until the next one is committed; setting commitIndex to an
 older leaderCommit.",
@@ -68,6 +68,8 @@ struct Progress {
     heartbeats_waited: u32,
     /// The earliest time at which a message counts as the next of those heartbeats.
     next_heartbeat_ns: u64,
+    /// The violation to report if the run ends before the server applies anything more.
+    overdue: Option<Failure>,
     /// No entry up to this index is waiting to be applied.
     drained_upto: Index,
     /// The no-ops after `applied`, which are not passed to the service. Tracked separately because
@@ -102,6 +104,7 @@ impl Progress {
         self.applied = index;
         self.applied_at = Some(at);
         self.heartbeats_waited = 0;
+        self.overdue = None;
     }
 
     /// Checks that the commit index never decreases.
@@ -155,7 +158,7 @@ impl Progress {
         }
         self.next_heartbeat_ns = record.t_ns.saturating_add(MIN_HEARTBEAT_GAP_NS);
         self.heartbeats_waited += 1;
-        if self.heartbeats_waited < MAX_LAG_HEARTBEATS {
+        if self.heartbeats_waited != MAX_LAG_HEARTBEATS {
             return;
         }
 
@@ -171,6 +174,11 @@ impl Progress {
         let failure = failure.shown_by(at, format!("commit index {committed}"));
         let failure =
             failure.shown_by(record.at, format!("entry {index} has not been applied yet"));
+        // Only the labs set a deadline.
+        if !cx.coverage.is_kit && cx.describe_missing_from(server).is_none() {
+            self.overdue = Some(failure);
+            return;
+        }
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             format_args!("an entry that {server} applied"),
@@ -253,12 +261,15 @@ fn skipped_failure(
 ) -> Failure {
     let snapshot = cx.log(server).map_or(0, |log| log.snapshot_index());
     if snapshot > applied {
+        let advice = if cx.coverage.is_kit { "" } else { " If it did, record SnapshotInstalled." };
         return Failure::new(
             format!(
                 "{server} applied entry {index}, but had not passed the snapshot up to {snapshot} \
                  to its service."
             ),
-            format!("{server} should have passed the snapshot to its service when it started."),
+            format!(
+                "{server} should have passed the snapshot to its service when it started.{advice}"
+            ),
         );
     }
     Failure::new(
@@ -299,7 +310,12 @@ impl Rule for AppliesInOrder {
             Event::LogWrite { from, ref entries, .. } if from > 0 => {
                 progress.note_write(from, entries)
             }
-            Event::Restored { ref entries, .. } => progress.note_write(1, entries),
+            Event::Restored { snap_index, ref entries, .. } => {
+                if !cx.coverage.has(Action::SnapshotInstalled) {
+                    progress.note_applied(snap_index, record.at);
+                }
+                progress.note_write(1, entries);
+            }
             Event::SnapshotInstalled { index, .. } => progress.note_applied(index, record.at),
             Event::Apply { index, .. } => progress.judge_apply(cx, server, index, record, tally),
             Event::Recv { kind: Kind::AppendRequest, .. } => {
@@ -310,6 +326,16 @@ impl Rule for AppliesInOrder {
                 progress.count_heartbeat(cx, server, record, tally);
             }
             _ => {}
+        }
+    }
+
+    fn finish(&mut self, cx: &Context, _end: End, tally: &mut Tally) {
+        for failure in self.servers.iter_mut().filter_map(|progress| progress.overdue.take()) {
+            if cx.is_real {
+                tally.unknown(|| format!("{} It may have been stopped too early", failure.message));
+            } else {
+                tally.fail(failure);
+            }
         }
     }
 }

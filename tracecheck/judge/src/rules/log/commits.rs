@@ -160,21 +160,14 @@ A common bug is to use leaderCommit alone, or the minimum of leaderCommit and th
 own log.",
     example: include_str!("../examples/L4.jsonl"),
     wants: Wants::Only(&[
-        Action::ServerStart,
-        Action::Restored,
         Action::AppendConfirm,
         Action::ServerCommit,
     ]),
     needs: &[Events(&[Action::CoordCommit]), CAUSES, InPart(&[STATES])],
-    make: || Box::new(FollowerCommits::default()),
+    make: || Box::new(FollowerCommits),
 };
 
-#[derive(Default)]
-struct FollowerCommits {
-    /// Entries up to this index were committed before the trace started, so their commits are not
-    /// recorded.
-    initial_commit_index: Index,
-}
+struct FollowerCommits;
 
 impl Rule for FollowerCommits {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
@@ -182,16 +175,7 @@ impl Rule for FollowerCommits {
             Event::ServerCommit { term, index, entry_term, operation } => {
                 (term, index, entry_term, operation)
             }
-            Event::Restored { snap_index, .. } if record.at.inc == 1 => {
-                self.initial_commit_index = self.initial_commit_index.max(snap_index);
-                return;
-            }
             Event::AppendConfirm { .. } => return check_within_log(cx, record, tally),
-            _ if record.at.inc == 1 => {
-                let commit_index = record.state.map_or(0, |state| state.commit_index);
-                self.initial_commit_index = self.initial_commit_index.max(commit_index);
-                return;
-            }
             _ => return,
         };
 
@@ -214,9 +198,13 @@ impl Rule for FollowerCommits {
             if cx.commits.committed_before(index, record.at, &cx.order) {
                 return commit_record.judge_match(cx, record.state, tally);
             }
+            // Another recorder need not record the messages, or their answers first.
+            if cx.commits.predates_trace(index) && !cx.coverage.is_kit {
+                return;
+            }
             // Fall back on the leader's messages if its commit cannot be in the trace. A scripted
             // leader records none.
-            if cx.has_scripted_server() || index <= self.initial_commit_index {
+            if cx.has_scripted_server() || cx.commits.predates_trace(index) {
                 return commit_record.judge_by_message(cx, tally);
             }
         }

@@ -138,6 +138,12 @@ impl LeaderCompleteness {
                     continue;
                 }
 
+                // Neither does the log of a server whose Restored record is yet to come.
+                let last_record = cx.order.last(leader.server.into());
+                if had_index && last_record.is_some_and(|at| at.seq == 1) {
+                    continue;
+                }
+
                 let Some(log) = cx.log(leader.server) else { continue };
                 match log.at(commit.index).holds(commit.entry_term, commit.operation) {
                     Some(true) if had_index => tally.met(),

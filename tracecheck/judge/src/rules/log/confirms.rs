@@ -16,7 +16,7 @@ pub(crate) const L2: RuleInfo = RuleInfo {
 A leader commits by counting acknowledgements of the form \"my log matches yours up to m\". This must hold for the
 request being answered. Entries that the follower has beyond that request may come from another leader.
 If two logs match at m, they match up to m: this is the Log Matching Property (L5), which the check of
-prevLogTerm preserves.
+prevLogTerm preserves. Outside the labs, a follower may also answer with an index that it knows to be committed.
 Common bugs: replying with the follower's last index instead of prevLogIndex + the number of entries; skipping
 the prevLogTerm check for heartbeats; acknowledging entries that were not appended.",
     example: include_str!("../examples/L2.jsonl"),
@@ -60,6 +60,9 @@ impl Rule for ValidConfirms {
         };
 
         let last = request.last();
+        if matched > last && cx.may_confirm_committed(record, matched) {
+            return tally.met();
+        }
         let leader_term = request.term_at(matched);
         let own_entry = cx.log(server).map_or(EntryLookup::PastEnd, |log| log.at(matched));
         let end = cx.log(server).map_or(0, |log| log.last());
@@ -67,6 +70,7 @@ impl Rule for ValidConfirms {
         // Leave the record to D1 if the server has the entries in memory, but its writes do not
         // show them yet.
         if cx.real_disks
+            && matched <= last
             && let Some(state) = record.state
             && state.last_index >= matched
             && state.last_index != end
@@ -108,6 +112,12 @@ impl Rule for ValidConfirms {
             }
             _ => return tally.met(),
         };
+
+        if matched > last
+            && let Some(reason) = cx.describe_unpaired_request(server)
+        {
+            return tally.unknown(|| reason);
+        }
 
         let expected = if matched > last {
             format!("{server} should have acknowledged entries only up to {last}.")

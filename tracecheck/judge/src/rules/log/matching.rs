@@ -7,7 +7,7 @@ use crate::needs::Need::{Events, InPart};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
 use std::collections::hash_map::Entry;
-use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Term};
+use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp, Term};
 
 pub(crate) const L5: RuleInfo = RuleInfo {
     id: "L5",
@@ -197,17 +197,47 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
     })
 }
 
+/// Reports a follower that writes a leader's entries beyond the end of its log. The kit's log cannot
+/// have such a hole, but one in a map or a database can.
+fn check_no_hole(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
+    let Event::LogWrite { from, .. } = record.event else { return None };
+    if cx.coverage.is_kit
+        || !cx.coverage.shows_logs()
+        || !cx.step(server).handles(Kind::AppendRequest)
+    {
+        return None;
+    }
+    let last = cx.state_before_step(server)?.last_index;
+    let prev_index = from.checked_sub(1)?;
+    if prev_index <= last || cx.log(server)?.unknown_upto() != prev_index {
+        return None;
+    }
+    let failure = Failure::new(
+        format!("{server} wrote entry {from}, but its log had no entry {prev_index}."),
+        format!("{server} should have rejected a request whose prevLogIndex is not in its log."),
+    );
+    Some(failure.shown_by(record.at, format!("leaves out {}", format_range(last + 1, prev_index))))
+}
+
 impl Rule for LogMatching {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
 
-        if let Some(failure) = check_prev_entry(cx, server, record) {
+        if let Some(failure) = check_prev_entry(cx, server, record)
+            && cx.coverage.shows_logs()
+        {
             return tally.fail(failure.shown_by(record.at, "the message"));
         }
 
         let Some((entries, mut prev_term)) = entries_in(cx, record) else { return };
         if entries.is_empty() {
             return;
+        }
+
+        if prev_term.is_none()
+            && let Some(failure) = check_no_hole(cx, server, record)
+        {
+            return tally.fail_unless_missing(cx.describe_missing_from(server), "a write", failure);
         }
 
         for &entry in entries {

@@ -1,0 +1,220 @@
+//! Rafts that differ from the labs': correct designs pass, and the nearest bugs still fail.
+
+use crate::script::{Entry, INITIAL_STATE, Script, s};
+use tracecheck::schema::{Event, Index, Kind, Role, Says, State};
+use tracecheck::{Verdict, judge_text};
+
+const ENTRIES: [Entry; 3] = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
+const FIRST: &[Entry] = &[ENTRIES[0]];
+
+/// Lists the rules that fail, and with a question mark those that are unknown.
+fn objections(text: &str) -> String {
+    let (_, verdicts) = judge_text(text).expect("the script is a valid trace");
+    let ids = verdicts.iter().filter_map(|(rule, verdict)| match verdict {
+        Verdict::Fail(_) => Some(rule.id.to_owned()),
+        Verdict::Unknown(_) => Some(format!("{}?", rule.id)),
+        Verdict::Pass(_) | Verdict::Vacuous => None,
+    });
+    ids.collect::<Vec<_>>().join(" ")
+}
+
+/// Judges each script as another recorder's, and compares the objections.
+fn check(cases: &[(&str, &str, Script)]) {
+    let mut problems = Vec::new();
+    for (name, expected, script) in cases {
+        let mut script = script.clone();
+        script.header.kit = "my-recorder".to_owned();
+        let actual = objections(&script.text());
+        if actual != *expected {
+            problems.push(format!("{name}: expected `{expected}`, got `{actual}`"));
+        }
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+fn stateless(mut script: Script) -> Script {
+    for record in &mut script.records {
+        record.state = None;
+    }
+    script
+}
+
+/// s1 has committed and applied [`ENTRIES`], on real disks. s3 has heard nothing.
+fn on_disks() -> Script {
+    let mut script = Script::started(3).with_real_disks();
+    script.election(1, 2, 1).write(1, &ENTRIES).sync(1).replicate(1, 2, 1, (0, 0), &ENTRIES);
+    script.commit(1, 1, &ENTRIES).each(ENTRIES, |run, (index, _, op)| run.apply(1, index, op));
+    script
+}
+
+impl Script {
+    /// A sync completes, and covers this much of a log of term 1.
+    fn synced(&mut self, number: u8, last_index: Index, snap_index: Index) -> &mut Script {
+        let State { term, voted_for, .. } = self.state(number);
+        self.emit(
+            s(number),
+            Event::Durable { term, voted_for, last_index, last_term: 1, snap_index },
+        )
+    }
+
+    /// s3 receives a snapshot of term 1 from s1, and adopts it.
+    fn transfer(&mut self, index: Index) -> &mut Script {
+        let term = self.state(1).term;
+        self.send(1, Kind::InstallRequest, 3, term).log(3, index, 1);
+        self.set(3, |state| state.commit_index = index).appended(1, 3, term);
+        self.snapshot(3, index, 1, index).installed(3, index, 1, index)
+    }
+
+    /// A server restarts with its current vote, and this snapshot and entries of term 1.
+    fn reopens(&mut self, number: u8, snapshot: Index, entries: &[Entry]) -> &mut Script {
+        let State { term, voted_for, .. } = self.state(number);
+        let last_index = entries.last().map_or(snapshot, |(index, ..)| *index);
+        let state = State { term, voted_for, last_index, last_term: 1, ..INITIAL_STATE };
+        self.restart_without_disk_record(number, state);
+        self.restored(number, (term, voted_for), (snapshot, snapshot.min(1)), entries)
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn answers_to_entries() {
+    // s2 knows that two of its three entries are committed. The new leader starts from the beginning.
+    let answer = |index| {
+        let mut run = Script::with_leader();
+        run.write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES).commit(1, 1, &ENTRIES[..2]);
+        run.copy(1, 2, 1, (3, 1), &[]).learn_commit(2, 1, &ENTRIES[..2]).election(1, 2, 2);
+        run.append(1, 2, 2, (0, 0), &[]).appended(1, 2, 2).agree(2, 1, 2, index).end()
+    };
+    assert_eq!(objections(&answer(2).text()), "L2 DS4", "the labs do not allow it");
+    let written = || Script::with_leader().write(1, &ENTRIES).clone();
+    let compacted = || Script::committed(&ENTRIES).append(1, 2, 1, (0, 0), &ENTRIES).step(2, |run| {
+        run.appended(1, 2, 1).learn_commit(2, 1, FIRST).take_snapshot(2, 1, 1, 1).snapshot(2, 1, 1, 1)
+            .compact(2, 1)
+    }).transfer(1).clone();
+    let unstored = written().append(1, 2, 1, (0, 0), FIRST).appended(1, 2, 1).agree(2, 1, 1, 1)
+        .reply(2, 1, 1, 1).recv(1, 2).commit(1, 1, FIRST).clone();
+    check(&[
+        ("the commit index", "", answer(2)),
+        ("beyond the commit index", "L2 DS4", answer(3)),
+        ("the commit index, without states", "", stateless(answer(2))),
+        ("beyond it, without states", "DS4", stateless(answer(3))),
+        ("a snapshot before the answer", "", compacted().agree(2, 1, 1, 3).end()),
+        ("compacted entries are written again", "", compacted().copy(1, 2, 1, (0, 0), &ENTRIES).end()),
+        ("an old request truncates a compacted log", "L11", compacted().copy(1, 2, 1, (0, 0), &ENTRIES[..2]).end()),
+        ("a request without a Send", "L2?",
+            written().append_record(1, 2, 1, (0, 0), FIRST).copy(1, 2, 1, (0, 0), &ENTRIES).end()),
+        ("a hole in the log", "L5", written().copy(1, 2, 1, (2, 1), &ENTRIES[2..]).end()),
+        ("a commit without a copy or states", "L3", stateless(unstored.clone().end())),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn elections() {
+    let appointed = || Script::of(3).start(2).start(3).leads(1).start_with(1, 1, FIRST).elected(1, 1).clone();
+    let leads = appointed().replicate(1, 2, 1, (0, 0), FIRST).commit(1, 1, FIRST).end();
+    assert_eq!(objections(&leads.text()), "E4 DS3", "the labs do not allow it");
+    let bootstrapped = Script::of(3).set(1, |state| state.commit_index = 1).start_with(1, 1, FIRST)
+        .start(2).start(3).election(1, 2, 2).copy(1, 2, 2, (0, 0), &[]).append(1, 2, 2, (0, 0), FIRST)
+        .step(2, |run| run.appended(1, 2, 2).write(2, FIRST).learn_commit(2, 2, FIRST).agree(2, 1, 2, 1)).end();
+    let asked = |run: &mut Script| run.campaign(3, 2).send(3, Kind::VoteRequest, 2, 2).recv(2, 3).clone();
+    let gives_up = Event::ProposalRejected { server_id: s(1), term: 1 };
+    check(&[
+        ("a bootstrapped leader", "", leads.clone()),
+        ("a bootstrapped leader, without states", "", stateless(leads)),
+        ("a leader by restart", "E4 DS3", appointed().reopens(1, 0, FIRST).term(1, 2).elected(1, 2).end()),
+        ("a bootstrapped log", "", bootstrapped.clone()),
+        ("a bootstrapped log, without states", "", stateless(bootstrapped)),
+        ("gives up before it records the timeout", "",
+            Script::started(3).campaign(1, 1).step(1, |run| run.record(1, gives_up).campaign(1, 2)).end()),
+        ("a request is dropped for a live leader", "", asked(Script::with_leader().heartbeat(1, 2, 1)).end()),
+        ("a term is ignored without one", "E8",
+            asked(Script::of(3).start(3).start_with(2, 1, FIRST)).refuse(2, 3, 2, None).end()),
+        ("a leader steps down without a record", "E9?",
+            Script::with_leader().grant(1, 3, 1).election(1, 2, 2)
+                .set(1, |state| (state.role, state.leader_id) = (Role::Follower, None)).recv(1, 3).end()),
+        ("a log that changed without LogWrite", "",
+            Script::of(3).term(1, 2).log(1, 1, 1).start(1).start(2).log(1, 1, 2).election(1, 2, 3)
+                .append(1, 2, 3, (1, 2), &[]).end()),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn disks() {
+    // s3 writes its new term together with the entries.
+    let unsynced = || on_disks().write_vote(3).append(1, 3, 1, (0, 0), &ENTRIES).log(3, 3, 1)
+        .appended(1, 3, 1).write(3, &ENTRIES).clone();
+    let next = [(4, 1, 14), (5, 1, 15)];
+    let slow_snapshot = || on_disks().take_snapshot(1, 1, 1, 1).snapshot(1, 1, 1, 1).transfer(1).write(1, &next).clone();
+    let commits = |run: &mut Script| run.replicate(1, 2, 1, (3, 1), &next).commit(1, 1, &next).end();
+    check(&[
+        ("a term and entries in one write", "", unsynced().sync(3).end()),
+        ("the write survives a crash", "", unsynced().reopens(3, 0, &ENTRIES).end()),
+        ("its first entry survives", "", unsynced().reopens(3, 0, FIRST).end()),
+        ("a synced entry is lost", "L9", unsynced().synced(3, 2, 0).reopens(3, 0, FIRST).end()),
+        ("a vote that was never written", "L9", unsynced().vote(3, 1, 2).reopens(3, 0, FIRST).end()),
+        ("entries overtake a snapshot", "", commits(slow_snapshot().synced(1, 5, 0))),
+        ("a write takes two syncs", "", commits(slow_snapshot().synced(1, 4, 0).synced(1, 5, 1))),
+        ("a commit after the first of them", "L3", commits(slow_snapshot().synced(1, 4, 0))),
+        ("a crash loses only the snapshot", "", slow_snapshot().reopens(1, 0, &[&ENTRIES[..], &next].concat()).end()),
+        ("the first entry is not restored", "DS9", Script::committed(&ENTRIES).reopens(2, 0, &ENTRIES[1..]).end()),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn snapshots() {
+    let taken = || on_disks().copy(1, 3, 1, (0, 0), FIRST).take_snapshot(1, 2, 1, 2).take_snapshot(1, 3, 1, 3).clone();
+    let reply = |run: &mut Script, match_index, says| {
+        let term = run.state(3).term;
+        run.emit(s(3), Event::Send { kind: Kind::InstallReply, to: s(1), term, votes_for: None, match_index, says }).clone()
+    };
+    let ignored = || taken().send(1, Kind::InstallRequest, 3, 1).recv(3, 1).transfer(3).clone();
+    // The snapshot replaces a log of the same length.
+    let conflict = Script::of(3).with_real_disks().scripted(1).term(1, 3).start(1)
+        .start_with(3, 3, &[(1, 2, 21), (2, 2, 22)]).write_vote(3).sync(3).append(1, 3, 3, (2, 2), &[])
+        .appended(1, 3, 3).agree(3, 1, 3, 2).reply(3, 1, 3, 2).transfer(2).clone();
+    let installed = || taken().transfer(3).synced(3, 3, 3).clone();
+    let late = || Script::committed(&ENTRIES).apply(1, 1, 11).each(1..=30, |run, second| {
+        run.then(|run| run.later(second, |run| _ = run.append(1, 2, 1, (3, 1), &[])))
+    }).clone();
+    check(&[
+        ("a synced snapshot", "", reply(&mut installed(), Some(3), None).end()),
+        ("an unsynced snapshot", "D1", reply(taken().transfer(3), None, None).end()),
+        ("one that replaces a conflicting log", "D1", reply(&mut conflict.clone(), Some(2), None).end()),
+        ("the same after its sync", "", reply(conflict.clone().synced(3, 2, 2), Some(2), None).end()),
+        ("a reply that only counts bytes", "", reply(taken().transfer(3), None, Some(Says::Received(9))).end()),
+        ("one reply to two requests", "D1?", reply(&mut ignored(), None, None).end()),
+        ("a reply to each", "", reply(reply(&mut ignored(), None, None).synced(3, 3, 3), None, None).end()),
+        ("a restart from a snapshot", "", installed().reopens(3, 3, &[]).installed(3, 3, 1, 3).end()),
+        ("a rollback after it", "L10", installed().reopens(3, 3, &[]).installed(3, 2, 1, 2).end()),
+        ("an older snapshot is stored", "L10",
+            installed().send(1, Kind::InstallRequest, 3, 1).recv(3, 1).snapshot(3, 2, 1, 2).end()),
+        ("a snapshot that no server took", "L12", on_disks().take_snapshot(1, 2, 1, 2).transfer(3).end()),
+        ("a snapshot of unapplied entries", "L10",
+            Script::committed(&ENTRIES).apply(1, 1, 11).take_snapshot(1, 3, 1, 3).transfer(3).end()),
+        ("a slow service", "", late().apply(1, 2, 12).end()),
+        ("an entry that is never applied", "L8", late().end()),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn configurations() {
+    let entry = |index, other| Event::ConfigEntry {
+        index, entry_term: 1, voters: vec![s(1), s(other)], voters_outgoing: vec![], learners: vec![],
+    };
+    let joint = [(2, 1, 0)];
+    check(&[
+        ("an unchanged one begins a term", "", Script::with_leader().configure(1, (1, 1, 0), &[1, 2, 3], &[], &[]).end()),
+        ("a changed one does", "M2", Script::with_leader().configure(1, (1, 1, 0), &[1, 2], &[], &[]).end()),
+        ("two in one write", "M2",
+            Script::committed(FIRST).record(1, entry(2, 2)).record(1, entry(3, 1)).write(1, &[(2, 1, 0), (3, 1, 0)])
+                .record(1, Event::ConfigChange { voters: vec![s(1)], voters_outgoing: vec![], learners: vec![] }).end()),
+        ("a learner joins a joint one", "",
+            Script::committed(FIRST).configure(1, joint[0], &[1, 2], &[1, 2, 3], &[])
+                .replicate_configuration(1, 2, (1, 1), &joint).commit(1, 1, &joint)
+                .configure(1, (3, 1, 0), &[1, 2], &[1, 2, 3], &[4]).end()),
+    ]);
+}
