@@ -1,5 +1,6 @@
 """Writes one server's events in the format that tracecheck reads."""
 
+import copy
 import json
 import time
 from pathlib import Path
@@ -20,7 +21,7 @@ class Recorder:
         """Adds an event to the step, and returns its stamp. `cause` is a received stamp."""
         self.stamp = {**self.stamp, "seq": self.stamp["seq"] + 1}
         event = {"t_ns": time.time_ns(), "action": action, "body": body, "cause": cause}
-        self.step.append({**self.stamp, **event})
+        self.step.append(copy.deepcopy({**self.stamp, **event}))
         return self.stamp
 
     def end_step(self, state: dict[str, Any] | None = None) -> dict[str, Any]:
