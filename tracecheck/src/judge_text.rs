@@ -13,7 +13,9 @@ use tracecheck_schema::Header;
 /// truncated.
 pub fn judge_text(text: &str) -> Result<(Header, Verdicts), ReadError> {
     let (header, mut reader) = Reader::open(text.as_bytes())?;
-    let mut checker = Checker::new(&header, reader.declared_events(), "FILE", false);
+    let mut checker = Checker::new(&header, reader.declared_events(), "FILE", false)
+        .waiving(&reader.headers[0].waived)
+        .doubting(reader.order_doubt.take());
     while let Some(next) = reader.next_record() {
         match next {
             Ok((line, record)) => checker.push(line, record),

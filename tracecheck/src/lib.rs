@@ -35,6 +35,7 @@ mod phrase;
 mod stopwatch;
 mod subjects;
 mod tracing_log;
+mod waivers;
 
 pub mod answers;
 #[doc(hidden)]

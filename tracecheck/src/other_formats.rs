@@ -1,5 +1,11 @@
 //! Recognizes files that are not traces, so that an error can say what to do with them instead.
 
+use crate::escape_control;
+use serde_json::Value;
+
+/// The maximum number of characters that a message quotes from a line.
+const MAX_QUOTED: usize = 40;
+
 /// A format of compressed files.
 struct Archive {
     /// The first bytes of such a file.
@@ -49,7 +55,7 @@ pub(crate) fn output(start: &str) -> Option<String> {
     } else if is_markup(&["<!doctype html", "<html"]) {
         "it is a web page; open it in a browser"
     } else {
-        return None;
+        return log_line(start.lines().next()?);
     };
     Some(advice.to_owned())
 }
@@ -75,5 +81,51 @@ pub(crate) fn history(start: &str) -> Option<String> {
     Some(format!(
         "it is {name}, not a trace; judge it with `tracecheck linearizable`, or draw it with \
          `tracecheck view`"
+    ))
+}
+
+/// Recognizes a line that a logger or a container runtime has written or changed.
+pub(crate) fn log_line(line: &str) -> Option<String> {
+    let (prefix, json) = line.split_at(line.find('{')?);
+    let object: Value = serde_json::from_str(json).ok()?;
+    let has = |name: &str| object.get(name).is_some();
+    let is_trace_line = has("schema") || (has("action") && has("seq"));
+
+    if is_trace_line {
+        let prefix = quote(prefix);
+        return (!prefix.is_empty()).then(|| format!(
+            "it has the prefix `{prefix}` before its JSON; remove the prefixes of a logger or of \
+             Docker with `sed 's/^[^{{]*//'`"
+        ));
+    }
+    let advice = if has("log") && has("stream") {
+        "it is wrapped in Docker's JSON log format; unwrap the file with `jq -j .log`"
+    } else if has("level") && (has("fields") || has("target")) {
+        "it is a log message in the JSON format of tracing-subscriber; write the header and the \
+         records to a separate file, as `tracecheck schema` describes"
+    } else if has("level") && (has("msg") || has("message")) {
+        "it is a log message in JSON; write the trace to a separate file"
+    } else {
+        return None;
+    };
+    Some(advice.to_owned())
+}
+
+/// Returns the start of a text, for a message.
+pub(crate) fn quote(text: &str) -> String {
+    escape_control(&text.trim().chars().take(MAX_QUOTED).collect::<String>())
+}
+
+/// Recognizes a `t_ns` that would be a recent date in a larger unit.
+pub(crate) fn time_unit(t_ns: u64) -> Option<String> {
+    const YEARS_2020_TO_2100: std::ops::Range<u64> = 1_577_836_800..4_102_444_800;
+
+    let units = [("milliseconds", 1_000), ("microseconds", 1_000_000)];
+    let (unit, per_second) =
+        units.iter().find(|(_, per_second)| YEARS_2020_TO_2100.contains(&(t_ns / per_second)))?;
+    Some(format!(
+        "has `t_ns` {t_ns}, which looks like {unit} since 1970. A real run needs nanoseconds; \
+         multiply the times by {}",
+        1_000_000_000 / per_second
     ))
 }

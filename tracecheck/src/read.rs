@@ -1,12 +1,14 @@
 //! Reads a trace line by line, keeping only one line in memory. The log of a DistributedClocks
 //! tracing server is converted to a trace, which takes the whole file.
 //!
+//! The files of a real run may have been concatenated, so its header may be repeated.
+//!
 //! Any input yields either a record or an error message that gives the line number and says what to
 //! do.
 
 use crate::text::{NOT_TEXT, Text};
-use crate::tracing_log::{self, Entry};
-use crate::{escape_control, other_formats};
+use crate::tracing_log::{self, Conversion, Entry};
+use crate::{RuleInfo, escape_control, is_from_real_cluster, other_formats, waivers};
 use std::io::{BufRead, Read};
 use tracecheck_schema::{Action, Header, Line, LineError, Record, SCHEMA};
 use tracecheck_schema::{read_declared_events, read_line};
@@ -23,6 +25,9 @@ pub const MAX_LINE_BYTES: usize = 16 << 20;
 /// The number of bytes after the first line that are read to recognize another format.
 const MAX_SAMPLE_BYTES: u64 = 64 << 10;
 
+/// The maximum number of JSON objects in a header that shares its line with a record.
+const MAX_HEADER_OBJECTS: usize = 16;
+
 /// An error from reading a trace, with its location.
 #[derive(Debug, thiserror::Error)]
 #[error("{}{problem}", if *.line == 0 { String::new() } else { format!("line {line} ") })]
@@ -34,11 +39,9 @@ pub struct ReadError {
 }
 
 impl ReadError {
-    /// Returns an error about the whole file. It poses as an I/O error, because a new variant of
-    /// [`Problem`] would break users' matches.
+    /// Returns an error about the whole file.
     pub(crate) fn unsupported(reason: impl Into<String>) -> ReadError {
-        let error = std::io::Error::new(std::io::ErrorKind::InvalidData, reason.into());
-        ReadError { line: 0, problem: Problem::Io(error) }
+        ReadError { line: 0, problem: Problem::unsupported(reason.into()) }
     }
 
     /// Whether the only problem is an incomplete last line.
@@ -71,7 +74,7 @@ pub enum Problem {
     /// The line is not JSON.
     #[error(
         "is not valid JSON ({0}); traces use the JSON Lines format, so check that this is the \
-         right file"
+         right file, and that no log output is mixed into it"
     )]
     NotJson(String),
     /// The line is JSON, but not a header.
@@ -105,6 +108,22 @@ pub enum Problem {
     Io(std::io::Error),
 }
 
+impl Problem {
+    /// Poses as an I/O error, because a new variant would break users' matches.
+    fn unsupported(reason: String) -> Problem {
+        Problem::Io(std::io::Error::new(std::io::ErrorKind::InvalidData, reason))
+    }
+}
+
+/// A header, with the optional fields that [`Header`] does not have.
+#[derive(Clone)]
+pub(crate) struct HeaderLine {
+    pub(crate) line: u64,
+    pub(crate) header: Header,
+    pub(crate) events: Option<Vec<Action>>,
+    pub(crate) waived: Vec<&'static RuleInfo>,
+}
+
 /// What a line must contain, given its place in the file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Expected {
@@ -117,7 +136,14 @@ pub struct Reader<R> {
     input: Text<R>,
     line: u64,
     buffer: Vec<u8>,
-    declared_events: Option<Vec<Action>>,
+    /// The headers so far. An open reader has at least one.
+    pub(crate) headers: Vec<HeaderLine>,
+    /// Remarks on lines that are not judged.
+    pub(crate) notes: Vec<String>,
+    /// Why the causes of a converted log may be incomplete.
+    pub(crate) order_doubt: Option<String>,
+    /// Whether the last record had the time of a simulation.
+    is_simulated: bool,
     /// The remaining records, if the input had to be converted.
     converted: Option<Converted>,
 }
@@ -150,21 +176,30 @@ impl<R: BufRead> Reader<R> {
         }
         let input = Text::new(input);
         let buffer = Vec::new();
-        let mut reader = Reader { input, line: 0, buffer, declared_events: None, converted: None };
+        let mut reader = Reader {
+            input,
+            line: 0,
+            buffer,
+            headers: Vec::new(),
+            notes: Vec::new(),
+            order_doubt: None,
+            is_simulated: false,
+            converted: None,
+        };
         let has_line = reader.read_next_line()?;
         if !has_line {
             return Err(ReadError { line: 0, problem: Problem::Empty });
         }
         match reader.parse(Expected::Header) {
             Ok(Line::Header(header)) => {
-                reader.declared_events = read_declared_events(reader.text()?)
-                    .map_err(|error| reader.error(problem("", Expected::Header, error)))?;
+                reader.headers.push(reader.header_line(header.clone(), reader.text()?)?);
                 Ok((header, reader))
             }
             Ok(Line::Record(_)) => {
                 Err(reader.error(Problem::NotAHeader("it is a record".to_owned())))
             }
             Err(_) if reader.is_tracing_log() => Ok((reader.convert()?, reader)),
+            Err(error @ ReadError { problem: Problem::Io(_), .. }) => Err(error),
             Err(error) => match reader.recognize_other_format() {
                 Some(advice) => Err(ReadError::unsupported(advice)),
                 None => Err(error),
@@ -174,7 +209,17 @@ impl<R: BufRead> Reader<R> {
 
     /// Returns the events that the header says its recorder writes, if it has such a list.
     pub fn declared_events(&self) -> Option<&[Action]> {
-        self.declared_events.as_deref()
+        self.headers[0].events.as_deref()
+    }
+
+    /// Reads the optional fields from a header's `text`.
+    fn header_line(&self, header: Header, text: &str) -> Result<HeaderLine, ReadError> {
+        let events = read_declared_events(text)
+            .map_err(|error| self.error(problem("", Expected::Header, error)))?;
+        let waived = waivers::read(&header, text).map_err(|error| {
+            self.error(Problem::unsupported(escape_control(&error.to_string())))
+        })?;
+        Ok(HeaderLine { line: self.line, header, events, waived })
     }
 
     fn is_tracing_log(&self) -> bool {
@@ -198,8 +243,16 @@ impl<R: BufRead> Reader<R> {
             }
         }
 
-        let (header, records) =
+        let Conversion { header, records, events, notes, order_doubt } =
             tracing_log::convert(entries, cut_line.is_some()).map_err(ReadError::unsupported)?;
+        self.headers.push(HeaderLine {
+            line: 0,
+            header: header.clone(),
+            events,
+            waived: Vec::new(),
+        });
+        self.notes = notes;
+        self.order_doubt = order_doubt;
         self.converted = Some(Converted { records: records.into_iter(), cut_line });
         Ok(header)
     }
@@ -227,13 +280,52 @@ impl<R: BufRead> Reader<R> {
         if let Some(converted) = &mut self.converted {
             return converted.next_record();
         }
-        match self.read_next_line() {
-            Ok(false) => None,
-            Ok(true) => Some(self.parse(Expected::Record).and_then(|line| match line {
-                Line::Record(record) => Ok((self.line, record)),
-                Line::Header(_) => Err(self.error(Problem::SecondHeader)),
-            })),
-            Err(error) => Some(Err(error)),
+        loop {
+            match self.read_next_line() {
+                Ok(true) => {}
+                Ok(false) => return None,
+                Err(error) => return Some(Err(error)),
+            }
+            match self.parse(Expected::Record) {
+                Ok(Line::Record(record)) => {
+                    self.is_simulated = !is_from_real_cluster(&record);
+                    return Some(Ok((self.line, record)));
+                }
+                Ok(Line::Header(_)) => return Some(Err(self.error(Problem::SecondHeader))),
+                Err(error) => match self.read_file_boundary(error) {
+                    Ok(None) => {}
+                    Ok(Some(record)) => return Some(Ok((self.line, record))),
+                    Err(error) => return Some(Err(error)),
+                },
+            }
+        }
+    }
+
+    /// Reads a line that ends with another header of the same real run, or else returns `error`.
+    /// If the previous file lacked its last newline, the line begins with a record or part of one.
+    #[cold]
+    fn read_file_boundary(&mut self, error: ReadError) -> Result<Option<Record>, ReadError> {
+        let text = String::from_utf8_lossy(&self.buffer).into_owned();
+        let Some((offset, header)) = find_header_at_end(&text) else { return Err(error) };
+
+        // During an upgrade, only some servers identify their cluster by a seed.
+        let run = &self.headers[0].header.run;
+        let has_other_seed = run.seed != header.run.seed && run.seed != 0 && header.run.seed != 0;
+        if run.name != header.run.name || has_other_seed || self.is_simulated {
+            return Err(self.error(Problem::SecondHeader));
+        }
+        self.headers.push(self.header_line(header, &text[offset..])?);
+
+        let before = text[..offset].trim_end_matches('\u{feff}').trim();
+        if before.is_empty() {
+            Ok(None)
+        } else if let Ok(Line::Record(record)) = read_line(before, false) {
+            Ok(Some(record))
+        } else if is_cut(before) {
+            self.notes.push(describe_kill(self.line));
+            Ok(None)
+        } else {
+            Err(error)
         }
     }
 
@@ -278,6 +370,21 @@ impl<R: BufRead> Reader<R> {
     }
 }
 
+/// Returns the header with which a line ends, and its offset.
+fn find_header_at_end(text: &str) -> Option<(usize, Header)> {
+    for (offset, _) in text.rmatch_indices('{').take(MAX_HEADER_OBJECTS) {
+        if let Ok(Line::Header(header)) = read_line(&text[offset..], true) {
+            return Some((offset, header));
+        }
+    }
+    None
+}
+
+/// Returns the note on a process's incomplete last line.
+pub(crate) fn describe_kill(line: u64) -> String {
+    format!("line {line} is incomplete: its process was killed while writing it")
+}
+
 /// Whether a line was cut off. Only the last line can lack a newline.
 fn is_cut(text: &str) -> bool {
     let parse = || serde_json::from_str::<serde_json::Value>(text);
@@ -286,8 +393,17 @@ fn is_cut(text: &str) -> bool {
 
 /// Explains why a line cannot be parsed.
 fn problem(text: &str, expected: Expected, error: LineError) -> Problem {
+    if let Some(reason) = other_formats::log_line(text) {
+        return Problem::unsupported(reason);
+    }
+    let is_object = text.trim_start().starts_with('{');
     match error {
         LineError::NotJson(_) if is_cut(text) => Problem::Cut,
+        LineError::NotJson(_) | LineError::NotARecord(_)
+            if !is_object && serde_json::from_str::<serde_json::Value>(text).is_err() =>
+        {
+            Problem::NotJson(format!("it begins with `{}`", other_formats::quote(text)))
+        }
         LineError::NotJson(reason) => Problem::NotJson(reason),
         LineError::NotARecord(reason) if expected == Expected::Header => {
             Problem::NotAHeader(reason)

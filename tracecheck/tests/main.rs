@@ -6,6 +6,7 @@ mod cli;
 mod columns;
 mod command;
 mod designs;
+mod files;
 mod judging;
 mod kit_events;
 mod leniencies;

@@ -221,3 +221,18 @@ fn files_of_real_processes_are_judged_by_the_rules_that_they_carry() {
         assert!(code == 3 && report.contains(words), "{code}: {report}");
     }
 }
+
+#[test]
+fn names_that_differ_on_purpose_are_not_typos() {
+    let mut records = Vec::new();
+    for name in ["Committed", "Ack", "Synced"] {
+        push(&mut records, "s1", logged(name, "mode", json!(1)), None);
+    }
+    let rule = Rule::named("", "");
+    let per_node = rule.per(&["node"]).check(|_| Ok(1));
+    for rule in [rule.never_both("Committed", "Nack"), rule.never_both("Ack", "Asynced"), per_node]
+    {
+        let (_, verdict) = Box::leak(Box::new(rule)).verdict(&Trace::new(&records, &SERVERS));
+        assert_ne!(verdict.word(), "unknown", "{verdict:?}");
+    }
+}

@@ -7,7 +7,7 @@ use tracecheck::schema::{Event, KitEvent, KvCall, KvKind, Node, Op, Record, Stam
 use tracecheck::{Offline, Verdict};
 
 /// Returns the run as real processes record it, which is without a controller.
-fn real(script: Script) -> Script {
+pub(crate) fn real(script: Script) -> Script {
     let mut script = script.on_real_clocks();
     script.records.retain(|record| record.at.node != Node::Run);
     script

@@ -254,3 +254,63 @@ fn changed_logs_yield_well_formed_traces_or_errors() {
         tracecheck::judge_text(&log.text()).expect("it was read before");
     }
 }
+
+fn judge(command: &str, log: &Log) -> CliOutput {
+    Cli::new().run_with_input(&[command, "-"], &log.text())
+}
+
+#[test]
+fn bystanders_are_not_voters() {
+    for (tracer, tag) in [("server-monitor", "Tick"), ("frontend", "PutRecvd")] {
+        let mut log = election_and_put();
+        let CliOutput { code, out, .. } = judge("check", log.record(tracer, tag, json!({})));
+        assert!(code == 0 && out.contains("3 servers"), "{out}");
+    }
+}
+
+#[test]
+fn a_line_that_turns_off_rules_is_named() {
+    let mut log = election_and_put();
+    let CliOutput { out, err, .. } = judge("check", log.record("beta", "Proposal", json!({})));
+    assert!(err.contains(&format!("line {} cannot be converted", log.lines.len())), "{err}");
+    assert!(out.rsplit("not checked").next().is_some_and(|list| list.contains("E4")), "{out}");
+}
+
+#[test]
+fn a_clock_that_starts_again_needs_tokens_in_their_order() {
+    let mut log = election_and_put();
+    log.clocks.remove("gamma");
+    log.record("gamma", "ServerStart", json!({ "ServerId": 2 }));
+    assert_eq!(judge("check", &log).code, 0);
+    log.lines.sort_by_key(|line| line["TracerIdentity"].to_string());
+    assert_eq!(judge("check", &log).code, 3);
+    log.lines.retain(|line| line["Body"]["Token"].is_null());
+    assert_eq!(judge("check", &log).code, 3);
+}
+
+#[test]
+fn a_stale_read_fails_however_the_writes_are_recorded() {
+    for (op_id, result, is_echoed) in [
+        ("OpId", json!({ "OpId": 1, "Err": "OK" }), false),
+        ("OpId", json!({ "OpId": 1, "Err": 0 }), false),
+        ("OpId", json!({}), false),
+        ("Other", json!({ "OpId": 1 }), false),
+        ("OpId", json!({ "OpId": 1 }), true),
+    ] {
+        let mut log = Log::default();
+        for value in ["old", "new"] {
+            let put = json!({ op_id: 1, "Key": "k", "Value": value });
+            log.record("client", "Put", put.clone());
+            if is_echoed {
+                log.record("server1", "Put", put);
+            }
+            log.record("client", "PutResultRecvd", result.clone());
+        }
+        // Two clients share the tracer.
+        for (tag, client) in [("Get", "a"), ("Get", "b"), ("GetResultRecvd", "a")] {
+            let get = json!({ "ClientId": client, "OpId": 2, "Key": "k", "Value": "old" });
+            log.record("client", tag, get);
+        }
+        assert_eq!(judge("linearizable", &log).code, 1, "{}", log.text());
+    }
+}

@@ -241,6 +241,16 @@ impl Judge {
         true
     }
 
+    /// Iterates over the IDs of the rules that have been violated so far.
+    pub(crate) fn violated_rules(&self) -> impl Iterator<Item = &'static str> {
+        let violated = self.active.iter().filter(|active| active.tally.failure.is_some());
+        violated.map(|active| active.info.id)
+    }
+
+    pub(crate) fn context(&self) -> &Context {
+        &self.cx
+    }
+
     /// Returns how the run ended according to `RunEnd`. Without that record, the trace is
     /// truncated.
     pub fn end(&self) -> End {
@@ -252,7 +262,12 @@ impl Judge {
     }
 
     /// Ends the run and returns the verdicts.
-    pub fn finish(mut self, end: End) -> Verdicts {
+    pub fn finish(self, end: End) -> Verdicts {
+        let (verdicts, _) = self.finish_with_context(end);
+        verdicts
+    }
+
+    pub(crate) fn finish_with_context(mut self, end: End) -> (Verdicts, Context) {
         let mut verdicts = Vec::with_capacity(self.active.len());
         let mut partly_checked = Vec::new();
         for mut active in self.active.drain(..) {
@@ -260,7 +275,8 @@ impl Judge {
             partly_checked.extend(active.unchecked_part(&self.cx.coverage));
             verdicts.push((active.info, verdict(&self.cx, end, &active)));
         }
-        Verdicts { verdicts, partly_checked, not_checked: self.not_checked }
+        let not_checked = self.not_checked;
+        (Verdicts { verdicts, waived: Vec::new(), partly_checked, not_checked }, self.cx)
     }
 }
 

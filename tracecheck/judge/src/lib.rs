@@ -10,6 +10,7 @@
 mod context;
 mod coverage;
 mod deprecated;
+mod findings;
 mod judge;
 mod needs;
 mod offline;
@@ -27,7 +28,11 @@ pub mod sequence;
 pub mod wording;
 
 pub use context::{is_from_real_cluster, op_of, shards};
+#[doc(hidden)]
+pub use findings::Finding;
 pub use judge::Judge;
+#[doc(hidden)]
+pub use offline::Conclusion;
 pub use offline::{LocatedViolation, Offline};
 pub use rule::{End, RuleInfo, Witness};
 pub use rules::{UnknownRule, rule, rules};

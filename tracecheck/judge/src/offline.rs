@@ -5,6 +5,7 @@
 //! kinds of events; its *coverage* is the kinds that it does record.
 
 use crate::coverage::Coverage;
+use crate::findings::{Finding, earliest_first};
 use crate::judge::Judge;
 use crate::rule::{End, RuleInfo, Wants, Witness};
 use crate::rules::design::is_design_rule;
@@ -17,11 +18,30 @@ use tracecheck_schema::{Action, Event, Failed, Header, Record, Stamp};
 pub struct Offline {
     judge: Judge,
     sequencer: Sequencer<u64>,
-    violations: Vec<LocatedViolation>,
+    violations: Violations,
+    waived: Vec<&'static RuleInfo>,
     /// The reason for the failure, if the trace says that the run failed.
     run_failure: Option<Violation>,
     /// The records of another recorder. They wait until it is known which events it writes.
     deferred: Option<Deferred>,
+}
+
+/// The violations so far, in the order in which they were found.
+#[derive(Default)]
+struct Violations {
+    /// The first one that each record completes.
+    located: Vec<LocatedViolation>,
+    findings: Vec<Finding>,
+}
+
+/// The result of [`Offline::conclude`].
+pub struct Conclusion {
+    /// The verdicts.
+    pub verdicts: Verdicts,
+    /// The violations with their lines.
+    pub located: Vec<LocatedViolation>,
+    /// The violated rules, earliest first.
+    pub findings: Vec<Finding>,
 }
 
 /// The records read so far, and the kinds of events among them.
@@ -67,7 +87,14 @@ impl Offline {
 
     fn from_judge(judge: Judge) -> Offline {
         let sequencer = Sequencer::new();
-        Offline { judge, sequencer, violations: Vec::new(), run_failure: None, deferred: None }
+        Offline {
+            judge,
+            sequencer,
+            violations: Violations::default(),
+            waived: Vec::new(),
+            run_failure: None,
+            deferred: None,
+        }
     }
 
     /// Judges a trace that the kit did not write, and skips the rules that need events it does not
@@ -76,6 +103,15 @@ impl Offline {
     pub fn for_other_recorder(mut self, declared: Option<&[Action]>) -> Offline {
         let coverage = self.judge.empty_coverage(declared);
         self.deferred = Some(Deferred { coverage, records: Vec::new() });
+        self
+    }
+
+    /// Does not apply a rule from which the design differs on purpose: see [`Verdicts::waived`].
+    pub fn waiving(mut self, rule: &'static RuleInfo) -> Offline {
+        if !self.waived.contains(&rule) {
+            self.judge = self.judge.without(rule.id);
+            self.waived.push(rule);
+        }
         self
     }
 
@@ -96,7 +132,14 @@ impl Offline {
     /// Returns the verdicts, and each violation with the line of the record that completes it.
     /// `is_cut_off` means that the file ends in the middle of a line, in which case the trace
     /// counts as truncated even if it has a RunEnd.
-    pub fn finish(mut self, is_cut_off: bool) -> (Verdicts, Vec<LocatedViolation>) {
+    pub fn finish(self, is_cut_off: bool) -> (Verdicts, Vec<LocatedViolation>) {
+        let Conclusion { verdicts, located, .. } = self.conclude(is_cut_off);
+        (verdicts, located)
+    }
+
+    /// Like [`Offline::finish`], but also returns the order of the violations.
+    #[doc(hidden)]
+    pub fn conclude(mut self, is_cut_off: bool) -> Conclusion {
         if let Some(Deferred { coverage, records }) = self.deferred.take() {
             self.judge.restrict(coverage);
             for (line, record) in records {
@@ -107,13 +150,16 @@ impl Offline {
         let Offline { judge, sequencer, violations, .. } = &mut self;
         sequencer.finish(|line, record| observe(judge, violations, line, &record));
         let end = if is_cut_off { End::Truncated } else { self.judge.end() };
-        let mut verdicts = self.judge.finish(end);
+        let (mut verdicts, cx) = self.judge.finish_with_context(end);
+        verdicts.waived = self.waived;
+        let findings = earliest_first(self.violations.findings, &verdicts, &cx.order);
+
         // A rule violation is more informative than the scenario's failure message.
         let is_explained = verdicts.failed().any(|violation| !is_design_rule(violation.rule.id));
         if !is_explained && let Some(violation) = self.run_failure {
             verdicts.verdicts.insert(0, (&SCENARIO, Verdict::Fail(violation)));
         }
-        (verdicts, self.violations)
+        Conclusion { verdicts, located: self.violations.located, findings }
     }
 }
 
@@ -133,8 +179,15 @@ fn scenario_violation(failure: &Failed, at: Stamp) -> Violation {
     }
 }
 
-fn observe(judge: &mut Judge, violations: &mut Vec<LocatedViolation>, line: u64, record: &Record) {
-    if let Some(violation) = judge.observe(record) {
-        violations.push(LocatedViolation { line, violation });
+fn observe(judge: &mut Judge, violations: &mut Violations, line: u64, record: &Record) {
+    let Some(violation) = judge.observe(record) else { return };
+    let Violations { located, findings } = violations;
+    located.push(LocatedViolation { line, violation });
+
+    let precedes_gaps = judge.context().missing().is_none();
+    for rule in judge.violated_rules() {
+        if findings.iter().all(|finding| finding.rule != rule) {
+            findings.push(Finding { rule, precedes_gaps, at: record.at, t_ns: Some(record.t_ns) });
+        }
     }
 }

@@ -108,6 +108,7 @@ struct Chain {
     node: Node,
     /// Sorted by incarnation number. The last one is the current incarnation.
     incarnations: Vec<Incarnation>,
+    /// In the order of their stamps.
     gaps: Vec<Gap>,
     /// The current clock, by slot. The node's own entry is always the position and is not stored.
     clock: Vec<u64>,
@@ -199,13 +200,17 @@ impl Chain {
             }
         };
 
-        if at.seq == 0
-            || at.seq > incarnation.last
-            || self.gaps.iter().any(|gap| gap.inc == at.inc && gap.seqs.contains(&at.seq))
+        if at.seq == 0 || at.seq > incarnation.last || (!self.gaps.is_empty() && self.is_in_gap(at))
         {
             return None;
         }
         Some(incarnation.base.saturating_add(at.seq))
+    }
+
+    #[cold]
+    fn is_in_gap(&self, at: Stamp) -> bool {
+        let index = self.gaps.partition_point(|gap| (gap.inc, *gap.seqs.end()) < (at.inc, at.seq));
+        self.gaps.get(index).is_some_and(|gap| gap.inc == at.inc && gap.seqs.contains(&at.seq))
     }
 
     /// Returns the clock at a position, by slot, without the node's own entry.

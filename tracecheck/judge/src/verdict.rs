@@ -73,6 +73,7 @@ pub struct NotChecked {
 /// The verdicts of one run, in catalogue order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdicts {
+    pub(crate) waived: Vec<&'static RuleInfo>,
     pub(crate) verdicts: Vec<(&'static RuleInfo, Verdict)>,
     pub(crate) not_checked: Vec<NotChecked>,
     pub(crate) partly_checked: Vec<NotChecked>,
@@ -109,6 +110,11 @@ impl Verdicts {
     /// Returns the verdict on one rule, or `None` if the rule was not judged.
     pub fn get(&self, id: &str) -> Option<&Verdict> {
         self.iter().find(|(info, _)| info.id == id).map(|(_, verdict)| verdict)
+    }
+
+    /// Returns the rules that have no verdict, because they were [waived](crate::Offline::waiving).
+    pub fn waived(&self) -> &[&'static RuleInfo] {
+        &self.waived
     }
 
     /// Iterates over the violations, in catalogue order.

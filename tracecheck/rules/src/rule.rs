@@ -213,7 +213,8 @@ impl Rule {
         let fields = trace.events.iter().flat_map(|event| event.fields.keys());
         let known: BTreeSet<&str> = fields.map(String::as_str).collect();
         for field in self.definition.per.iter().filter(|field| !known.contains(field.as_str())) {
-            if let Some(other) = similar(field, &known) {
+            let is_implicit = ["node", RECORDING_NODE].contains(&field.as_str());
+            if !is_implicit && let Some(other) = similar(field, &known) {
                 let hint = suggest(Some(other), &known, '`');
                 return Err(Violation::undecided(format!(
                     "no event has a field `{field}`. {hint}"

@@ -42,11 +42,13 @@ fn typo_distance(name: &str, other: &str) -> Option<usize> {
     if distance <= limit { Some(distance) } else { None }
 }
 
-/// Whether two similar names can hardly both be meant, unlike `Prepare` and `Prepared`, or
-/// `Promised` and `Proposed`.
+/// Whether two similar names can hardly both be meant, unlike `Prepare` and `Prepared`, `Ack` and
+/// `Nack`, or `Promised` and `Proposed`.
 pub(crate) fn is_certain_typo(name: &str, other: &str) -> bool {
-    let is_prefix = name.starts_with(other) || other.starts_with(name);
-    !is_prefix && strsim::damerau_levenshtein(&name.to_lowercase(), &other.to_lowercase()) <= 1
+    let name = name.to_lowercase();
+    let other = other.to_lowercase();
+    let is_extension = name != other && (name.contains(&other) || other.contains(&name));
+    !is_extension && strsim::damerau_levenshtein(&name, &other) <= 1
 }
 
 /// Returns a sentence that suggests a similar name, or else lists the known ones.

@@ -58,7 +58,7 @@ pub(crate) struct Fields<'a>(Vec<(Key<'a>, &'a RawValue)>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
-        deserializer.deserialize_map(FieldsVisitor)
+        deserializer.deserialize_any(FieldsVisitor)
     }
 }
 
@@ -67,7 +67,10 @@ impl<'a> Fields<'a> {
     #[inline(never)]
     pub(crate) fn get<T: DeserializeOwned>(&mut self, name: &str) -> Result<T> {
         match self.take(name) {
-            Some(json) => serde_json::from_str(json).map_err(|error| invalid_field(name, &error)),
+            Some(json) => serde_json::from_str(json).or_else(|error| {
+                let empty = if json == "null" { empty_collection() } else { None };
+                empty.ok_or_else(|| invalid_field(name, &error))
+            }),
             None => serde_json::from_str("null").map_err(|_| missing_field(name)),
         }
     }
@@ -78,6 +81,12 @@ impl<'a> Fields<'a> {
         let (_, value) = self.0.remove(index);
         Some(value.get())
     }
+}
+
+/// Returns the empty list or map, if `T` is one. Go writes them as `null`.
+#[cold]
+fn empty_collection<T: DeserializeOwned>() -> Option<T> {
+    serde_json::from_str("[]").or_else(|_| serde_json::from_str("{}")).ok()
 }
 
 #[cold]
@@ -103,6 +112,10 @@ impl<'a> Visitor<'a> for FieldsVisitor {
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an object with the fields of an event")
+    }
+
+    fn visit_unit<E>(self) -> std::result::Result<Fields<'a>, E> {
+        Ok(Fields(Vec::new()))
     }
 
     fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> std::result::Result<Fields<'a>, A::Error> {

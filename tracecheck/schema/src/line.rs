@@ -52,8 +52,8 @@ struct Fields<'a> {
     inc: u32,
     seq: u64,
     t_ns: u64,
-    #[serde(borrow, default)]
-    trace: Cow<'a, str>,
+    #[serde(borrow)]
+    trace: Option<Family<'a>>,
     #[serde(borrow)]
     action: Cow<'a, str>,
     #[serde(borrow)]
@@ -62,6 +62,10 @@ struct Fields<'a> {
     cause: Option<Stamp>,
     vc: Option<Clock>,
 }
+
+/// The name of an event's family. Directly inside an `Option`, a `Cow` would never borrow.
+#[derive(Deserialize)]
+struct Family<'a>(#[serde(borrow)] Cow<'a, str>);
 
 /// A vector clock as a JSON object: `{"s1":3,"s2":1}`.
 #[derive(Clone)]
@@ -140,10 +144,30 @@ pub fn read_declared_events(header: &str) -> Result<Option<Vec<Action>>, LineErr
     Ok(Some(actions))
 }
 
+#[cold]
 fn classify_error(error: serde_json::Error) -> LineError {
-    match error.classify() {
-        serde_json::error::Category::Data => LineError::NotARecord(error.to_string()),
-        _ => LineError::NotJson(error.to_string()),
+    // Drop the parser's line number, which is not the file's.
+    let message = error.to_string();
+    let reason = message.rsplit_once(" at line ").map_or(&*message, |(reason, _)| reason);
+    if error.is_data() {
+        LineError::NotARecord(reason.to_owned())
+    } else if error.is_eof() {
+        LineError::NotJson(reason.to_owned())
+    } else {
+        LineError::NotJson(format!("{reason} at column {}", error.column()))
+    }
+}
+
+/// Like [`classify_error`], but names the field of an invalid value, which is the last key read.
+#[cold]
+fn name_field(line: &str, error: serde_json::Error) -> LineError {
+    let parsed = line.get(..error.column()).unwrap_or_default();
+    let key = parsed.rsplit_once("\":").and_then(|(before, _)| before.rsplit('"').next());
+    match (classify_error(error), key) {
+        (LineError::NotARecord(reason), Some(key)) if reason.starts_with("invalid") => {
+            LineError::NotARecord(format!("invalid field `{key}`: {reason}"))
+        }
+        (error, _) => error,
     }
 }
 
@@ -163,17 +187,20 @@ fn read_header(line: &str) -> Result<Header, LineError> {
     if schema != SCHEMA {
         return Err(LineError::OtherVersion(schema));
     }
-    serde_json::from_str(line).map_err(classify_error)
+    serde_json::from_str(line).map_err(|error| name_field(line, error))
 }
 
 fn read_record(line: &str) -> Result<Record, LineError> {
     let Fields { node, inc, seq, t_ns, trace, action, body, state, cause, vc } =
-        serde_json::from_str(line).map_err(classify_error)?;
+        serde_json::from_str(line).map_err(|error| name_field(line, error))?;
     let action =
         Action::from_name(&action).ok_or_else(|| LineError::UnknownAction(action.into_owned()))?;
 
     // The trace family is optional, but must be the action's if it is given.
-    if action.trace().name() != trace && !trace.is_empty() {
+    if let Some(Family(trace)) = trace
+        && action.trace().name() != trace
+        && !trace.is_empty()
+    {
         return Err(LineError::NotARecord(format!(
             "{} belongs to {}, not to {trace}",
             action.name(),

@@ -1,7 +1,7 @@
 //! A record (one event with its stamp, time, state and cause), and the header of a trace.
 
 use crate::{Durability, Event, Index, Node, Role, Server, Stamp, Term};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
 
 /// The first line of every trace.
@@ -17,12 +17,18 @@ pub struct Header {
     /// All servers, including those that start later.
     pub servers: Vec<Server>,
     /// The voters of the initial configuration.
+    #[serde(deserialize_with = "list_or_null")]
     pub voters: Vec<Server>,
     /// Servers that are simulated by the test. The rules do not apply to them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, deserialize_with = "list_or_null", skip_serializing_if = "Vec::is_empty")]
     pub scripted: Vec<Server>,
     /// When a write counts as durable.
     pub durability: Durability,
+}
+
+/// Go writes an empty list as `null`.
+fn list_or_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Server>, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 impl Header {

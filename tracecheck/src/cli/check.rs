@@ -1,6 +1,6 @@
 //! `tracecheck check`: judges the files of each run together.
 
-use super::checker::{Checked, Checker};
+use super::checker::{Checked, Checker, Waivers};
 use super::files::{Files, InputError, Location, split_location};
 use super::input;
 use super::output::{Output, print_error};
@@ -16,7 +16,7 @@ use crate::{
     ColumnOptions, LocatedViolation, Overall, Overwrite, Overwrites, RuleInfo, Stopwatch, Verdict,
     Verdicts, Violation, Witness, describe_faults,
 };
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
@@ -36,6 +36,8 @@ pub struct Args {
     /// are reported as unknown.
     #[arg(long)]
     merge: bool,
+    #[command(flatten)]
+    waivers: Waivers,
     /// Print one line per file.
     #[arg(short, long)]
     quiet: bool,
@@ -58,7 +60,7 @@ struct Report {
     name: String,
     /// The run's files, as given on the command line.
     paths: Vec<String>,
-    /// One note for each merged file that ends early.
+    /// Remarks on what was not judged.
     notes: Vec<String>,
     /// Why the file could not be read completely.
     problem: Option<String>,
@@ -86,7 +88,7 @@ impl Report {
     }
 }
 
-/// The records that demonstrate violations. Empty for standard input, which cannot be read twice.
+/// The records that demonstrate violations. Empty for a pipe, which cannot be read twice.
 #[derive(Default)]
 struct Evidence {
     records: BTreeMap<Stamp, LocatedRecord>,
@@ -105,6 +107,7 @@ struct Judgement {
     record_count: u64,
     verdicts: Verdicts,
     violations: Vec<LocatedViolation>,
+    earliest_first: Vec<Violation>,
     evidence: Evidence,
     /// See [`Checked::records`].
     project_records: Vec<Record>,
@@ -122,7 +125,7 @@ impl Judgement {
 
 /// The `check` command of a project's program, which always merges its files.
 pub fn main(rules: Vec<Rule>) -> ExitCode {
-    let args = Args::parse_from(std::env::args_os().skip(1).flat_map(input::expand));
+    let args = Args::parse_from(input::expand_globs(&Args::command(), std::env::args_os().skip(1)));
     let mut out = Output::new(Color::Auto);
     let result = run(&Args { merge: true, ..args }, rules.leak(), &mut out);
     out.finish(result)
@@ -138,7 +141,7 @@ pub fn run(args: &Args, rules: &'static [Rule], out: &mut Output) -> anyhow::Res
         runs::group(&args.files)
     };
     for run in runs {
-        let report = judge(&run, rules);
+        let report = judge(&run, &args.waivers, rules);
         status = status.worst(report.status);
         if args.format == Format::Human {
             for message in report.notes.iter().chain(&report.problem) {
@@ -158,8 +161,10 @@ pub fn run(args: &Args, rules: &'static [Rule], out: &mut Output) -> anyhow::Res
 fn open(run: &Run) -> Result<(Header, Files), InputError> {
     if run.is_merged {
         Files::merged(&run.paths)
+    } else if let Some(problem) = runs::explain_directory(&run.paths[0]) {
+        Err((problem, Status::Unreadable))
     } else {
-        Files::single(run.paths.first().map_or("-", String::as_str))
+        Files::single(&run.paths[0])
     }
 }
 
@@ -169,7 +174,7 @@ fn run_name(Run { paths, is_merged }: &Run) -> String {
     if *is_merged { format!("{names} merged") } else { names }
 }
 
-fn judge(run: &Run, rules: &'static [Rule]) -> Report {
+fn judge(run: &Run, waivers: &Waivers, rules: &'static [Rule]) -> Report {
     let paths = &run.paths;
     let name = run_name(run);
     let (header, mut files) = match open(run) {
@@ -179,8 +184,10 @@ fn judge(run: &Run, rules: &'static [Rule]) -> Report {
     files.ignore_real_clocks(&header);
 
     // Judge as many records as can be read: a violation counts even if the rest is unreadable.
-    let declared = files.declared_events();
-    let mut checker = Checker::new(&header, declared.as_deref(), &paths[0], run.is_merged);
+    let mut checker = match Checker::of_files(&header, &files, &paths[0], waivers) {
+        Ok(checker) => checker,
+        Err((problem, status)) => return Report::unjudged(name, paths, problem, status),
+    };
     let mut record_count = 0;
     let mut problem = None;
     while let Some(next) = files.next_record() {
@@ -200,7 +207,7 @@ fn judge(run: &Run, rules: &'static [Rule]) -> Report {
         return Report::unjudged(name, paths, problem, Status::Unknown);
     }
 
-    let Checked { verdicts, violations, records: project_records } =
+    let Checked { verdicts, violations, earliest_first, notes, records: project_records } =
         checker.finish(problem.is_some(), rules);
     let status = match (verdicts.overall(), &problem) {
         (Overall::Fail, _) => Status::Fail,
@@ -213,12 +220,19 @@ fn judge(run: &Run, rules: &'static [Rule]) -> Report {
     let mut stopwatch = Stopwatch::default();
     let project_records =
         project_records.into_iter().map(|record| stopwatch.convert(record)).collect();
-    let judgement =
-        Judgement { header, record_count, verdicts, violations, evidence, project_records };
+    let judgement = Judgement {
+        header,
+        record_count,
+        verdicts,
+        violations,
+        earliest_first,
+        evidence,
+        project_records,
+    };
     Report {
         name,
         paths: paths.to_vec(),
-        notes: std::mem::take(&mut files.notes),
+        notes: [files.notes, notes].concat(),
         problem: problem.map(|(message, _)| message),
         judgement: Some(judgement),
         status,
@@ -230,7 +244,7 @@ fn find_evidence(run: &Run, verdicts: &Verdicts) -> Evidence {
     let witnesses = verdicts.failed().flat_map(|violation| &violation.witnesses);
     let stamps: BTreeSet<Stamp> = witnesses.map(|witness| witness.at).collect();
     let mut evidence = Evidence::default();
-    if stamps.is_empty() || run.paths.iter().any(|path| path == "-") {
+    if stamps.is_empty() || !run.paths.iter().all(|path| input::is_regular_file(path)) {
         return evidence;
     }
 
@@ -253,18 +267,24 @@ fn find_evidence(run: &Run, verdicts: &Verdicts) -> Evidence {
     evidence
 }
 
+/// Lists the waived rules in parentheses. Returns nothing if there are none.
+pub fn describe_waivers(verdicts: &Verdicts) -> String {
+    let ids: Vec<&str> = verdicts.waived().iter().map(|rule| rule.id).collect();
+    if ids.is_empty() { String::new() } else { format!(" (waived: {})", ids.join(" ")) }
+}
+
 /// Prints one line per file.
 fn print_summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     let suffix = match &report.judgement {
-        Some(judgement) => summary_suffix(&judgement.verdicts),
+        Some(judgement) => summary_suffix(judgement) + &describe_waivers(&judgement.verdicts),
         None => String::new(),
     };
     out.line(&format!("{}: {}{suffix}", report.name, report.status.label()))
 }
 
-/// Names the first violation, or else the first unknown verdict, or else the coverage.
-fn summary_suffix(verdicts: &Verdicts) -> String {
-    if let Some(violation) = verdicts.failed().next() {
+/// Names the earliest violation, or else the first unknown verdict, or else the coverage.
+fn summary_suffix(Judgement { verdicts, earliest_first, .. }: &Judgement) -> String {
+    if let Some(violation) = earliest_first.first() {
         return format!(": {violation}");
     }
     for (info, verdict) in verdicts.iter() {
@@ -282,7 +302,7 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     };
     let Header { run, servers, .. } = &judgement.header;
     let label = report.status.label();
-    let coverage = describe_coverage(&judgement.verdicts);
+    let coverage = describe_coverage(&judgement.verdicts) + &describe_waivers(&judgement.verdicts);
     out.line(&format!("{}: {}{coverage}", report.name, label.to_uppercase()))?;
     out.line(&format!(
         "  run {}, seed {}, {} servers, {} records",
@@ -298,7 +318,7 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
 
     let margin = if is_tracing_log { Margin::Lines } else { Margin::Seconds };
     let mut explained = BTreeSet::new();
-    for violation in judgement.verdicts.failed() {
+    for violation in &judgement.earliest_first {
         // Skip a DS rule if an earlier rule failed at the same record, because the DS rule often
         // only restates that violation.
         let is_new_record = explained.insert(violation.witnesses.last().map(|witness| witness.at));
@@ -354,6 +374,8 @@ fn as_json(report: &Report) -> serde_json::Value {
     let Some(judgement) = &report.judgement else { return value };
 
     value["run"] = json!({ "name": judgement.header.run.name, "seed": judgement.header.run.seed });
+    value["violated"] = judgement.earliest_first.iter().map(|it| it.rule.id).collect();
+    value["waived"] = judgement.verdicts.waived().iter().map(|rule| rule.id).collect();
     value["records"] = json!(judgement.record_count);
     let verdicts = judgement.verdicts.iter();
     value["rules"] =

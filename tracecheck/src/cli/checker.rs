@@ -1,10 +1,15 @@
 //! Judges the files of one run by the kit's rules, and by those of the project that wrote them.
 
-use super::files::{Location, split_location};
+use super::files::{Files, InputError, Location};
+use super::{Status, input};
 use crate::sequence::Sequencer;
-use crate::{LocatedViolation, Offline, Verdict, Verdicts, is_from_real_cluster};
-use std::collections::BTreeMap;
+use crate::{
+    LocatedViolation, Offline, RuleInfo, Verdict, Verdicts, Violation, is_from_real_cluster,
+    waivers,
+};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use tracecheck_judge::{Conclusion, Finding};
 use tracecheck_rules::{Rule, recorded};
 use tracecheck_schema::{Action, Event, Header, KitEvent, Node, Record, Server, Stamp, Trace};
 
@@ -15,12 +20,26 @@ const SELF_CONTAINED_RULES: [&str; 3] = ["E3", "E6", "L7"];
 /// The line of a file's first record, which follows the header.
 const FIRST_RECORD_LINE: u64 = 2;
 
+/// The option of the commands that judge traces.
+#[derive(clap::Args, Default)]
+pub struct Waivers {
+    /// Do not apply these rules, because the design differs on purpose; for example `M1,M2`. Not
+    /// allowed for traces that raftlab recorded.
+    #[arg(long, value_name = "RULES", value_delimiter = ',', value_parser = waivers::parse)]
+    waive: Vec<&'static RuleInfo>,
+}
+
 /// Receives the records of one run, and judges them.
 pub struct Checker {
     judge: Offline,
     is_merged: bool,
     is_from_kit: bool,
     servers: Vec<Server>,
+    voters: Vec<Server>,
+    /// The location of each file's first record.
+    first_locations: BTreeSet<Location>,
+    /// Why the records' causes may be incomplete.
+    order_doubt: Option<String>,
     /// The argument that selects these files in a command.
     files_argument: String,
     record_count: u64,
@@ -54,6 +73,10 @@ pub struct Checked {
     pub verdicts: Verdicts,
     /// The violations of the kit's rules, in the order in which they were found.
     pub violations: Vec<LocatedViolation>,
+    /// All violations. The earliest comes first, because it may have caused the others.
+    pub earliest_first: Vec<Violation>,
+    /// One note for each voter of a real run that has no records.
+    pub notes: Vec<String>,
     /// Empty unless the run is a project's.
     pub records: Vec<Record>,
 }
@@ -76,6 +99,9 @@ impl Checker {
             is_merged,
             is_from_kit: header.is_from_kit(),
             servers: header.servers.clone(),
+            voters: header.voters.clone(),
+            first_locations: BTreeSet::from([FIRST_RECORD_LINE]),
+            order_doubt: None,
             files_argument: path.to_owned(),
             record_count: 0,
             is_real: false,
@@ -89,6 +115,35 @@ impl Checker {
             cited_seqs: BTreeMap::new(),
             project: None,
         }
+    }
+
+    /// Creates a checker for files that have just been opened. `path` is the first of them.
+    pub fn of_files(
+        header: &Header,
+        files: &Files,
+        path: &str,
+        option: &Waivers,
+    ) -> Result<Checker, InputError> {
+        waivers::check_allowed(header, &option.waive)
+            .map_err(|error| (format!("{}: {error}", input::name(path)), Status::Unreadable))?;
+        let checker =
+            Checker::new(header, files.declared_events().as_deref(), path, files.is_merged())
+                .waiving(&files.waived)
+                .waiving(&option.waive)
+                .doubting(files.order_doubt.clone());
+        Ok(Checker { first_locations: files.first_locations(), ..checker })
+    }
+
+    pub(crate) fn waiving(mut self, rules: &[&'static RuleInfo]) -> Checker {
+        for rule in rules {
+            self.judge = self.judge.waiving(rule);
+        }
+        self
+    }
+
+    /// If there is a doubt about the records' order, violations that depend on it become unknown.
+    pub(crate) fn doubting(self, order_doubt: Option<String>) -> Checker {
+        Checker { order_doubt, ..self }
     }
 
     /// Adds the record that was read from this location.
@@ -131,14 +186,13 @@ impl Checker {
         }
 
         let last = self.last_stamps.insert(at.node, at);
-        let (_, line) = split_location(location);
         let follows_gap = match last {
             None => at.inc > 1 || at.seq > 1,
             Some(last) if last.inc == at.inc => at.seq.saturating_sub(last.seq) > 1,
             Some(_) => at.seq > 1,
         };
         // A gap before a file means that a file is missing. One inside is damage, which T1 reports.
-        if follows_gap && line == FIRST_RECORD_LINE {
+        if follows_gap && self.first_locations.contains(&location) {
             self.first_after_gap.get_or_insert(at);
         }
     }
@@ -155,13 +209,14 @@ impl Checker {
             let hint = if self.has_cluster_id { "or their directory" } else { "with --merge" };
             return Some(format!("only one file of a real run; pass all, {hint}"));
         }
-        if let Some(at) = self.first_after_gap {
-            return Some(format!("the records of {} before {at} are missing", at.node));
-        }
+        let at = self.first_after_gap?;
+        Some(format!("the records of {} before {at} are missing", at.node))
+    }
 
-        // Look for a cause that no file has. If one file is the whole run, a missing cause is
-        // damage instead, which T2 reports.
-        if !self.is_merged {
+    /// Describes a cause that none of a real run's files has. If one recorder wrote the whole run,
+    /// a missing cause is damage instead, which T2 reports.
+    fn describe_missing_cause(&self) -> Option<String> {
+        if !self.is_real || !self.is_merged {
             return None;
         }
         for (&(node, inc), &seq) in &self.cited_seqs {
@@ -173,6 +228,18 @@ impl Checker {
         None
     }
 
+    /// A voter without records may never have started, so it does not change the verdict.
+    fn describe_absent_voters(&self) -> Vec<String> {
+        if !self.is_real || !self.is_merged {
+            return Vec::new();
+        }
+        let absent =
+            self.voters.iter().filter(|it| !self.last_stamps.contains_key(&Node::Server(**it)));
+        absent
+            .map(|voter| format!("{voter} has no records; if it ran, pass its files too"))
+            .collect()
+    }
+
     /// Returns the verdicts. `is_cut` means that the files could not be read to the end, and
     /// `rules` are those of the running program.
     pub fn finish(mut self, is_cut: bool, rules: &'static [Rule]) -> Checked {
@@ -180,7 +247,10 @@ impl Checker {
         // Each writes a record before performing the action it describes, so even a killed server's
         // trace contains everything that matters.
         if self.is_real && self.is_merged && !self.has_ended && !is_cut {
-            let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
+            let at = match self.last_stamps.get(&Node::Run) {
+                Some(last) => Stamp { seq: last.seq.saturating_add(1), ..*last },
+                None => Stamp { node: Node::Run, inc: 1, seq: 1 },
+            };
             let event = Event::RunEnd { records: self.record_count, completed: false };
             let end =
                 Record { at, t_ns: self.last_t_ns, event, state: None, cause: None, clock: None };
@@ -188,33 +258,62 @@ impl Checker {
         }
 
         // Judge the run by the kit's rules.
-        let missing = self.describe_missing_files();
-        let (mut verdicts, mut violations) = self.judge.finish(is_cut);
-        if let Some(missing) = missing {
-            verdicts = allow_for_missing_records(verdicts, &missing);
-            violations.retain(|located| verdicts.failed().any(|kept| *kept == located.violation));
+        let notes = if is_cut { Vec::new() } else { self.describe_absent_voters() };
+        let missing_files = self.describe_missing_files().or(self.order_doubt.take());
+        let missing_cause = self.describe_missing_cause();
+        let Conclusion { mut verdicts, located: mut violations, findings } =
+            self.judge.conclude(is_cut);
+        if let Some(missing) = missing_files {
+            verdicts = allow_for_missing_records(verdicts, &missing, &[]);
+        } else if let Some(missing) = missing_cause {
+            let proven: Vec<&str> =
+                findings.iter().filter(|it| it.precedes_gaps).map(|it| it.rule).collect();
+            verdicts = allow_for_missing_records(verdicts, &missing, &proven);
         }
+        violations.retain(|located| verdicts.failed().any(|kept| *kept == located.violation));
 
         // Judge a project's run by its own rules too.
-        let Some(ProjectRecords { mut sequencer, mut records }) = self.project else {
-            return Checked { verdicts, violations, records: Vec::new() };
-        };
-        sequencer.finish(|(), record| records.push(record));
-        for (rule, verdict) in recorded::judge(&records, &self.servers, rules, &self.files_argument)
-        {
-            // Drop the test's own failure if it only repeats this violation.
-            if let Verdict::Fail(violation) = &verdict {
-                verdicts.retain(|info, other| match other {
-                    Verdict::Fail(failure) if info.id == "run" => {
-                        failure.sentence != violation.sentence
-                    }
-                    _ => true,
-                });
+        let mut records = Vec::new();
+        if let Some(mut project) = self.project {
+            records = project.records;
+            project.sequencer.finish(|(), record| records.push(record));
+            for (rule, verdict) in
+                recorded::judge(&records, &self.servers, rules, &self.files_argument)
+            {
+                add_project_verdict(&mut verdicts, rule, verdict);
             }
-            verdicts.push(rule, verdict);
         }
-        Checked { verdicts, violations, records }
+        let earliest_first = sort_violations(&verdicts, &findings, &records);
+        Checked { verdicts, violations, earliest_first, notes, records }
     }
+}
+
+fn add_project_verdict(verdicts: &mut Verdicts, rule: &'static RuleInfo, verdict: Verdict) {
+    // Drop the test's own failure if it only repeats this violation.
+    if let Verdict::Fail(violation) = &verdict {
+        verdicts.retain(|info, other| match other {
+            Verdict::Fail(failure) if info.id == "run" => failure.sentence != violation.sentence,
+            _ => true,
+        });
+    }
+    verdicts.push(rule, verdict);
+}
+
+/// Sorts the violations as in `findings`. In a project's run, whose rules are judged afterwards,
+/// the position of the last witness in its `records` decides first.
+fn sort_violations(
+    verdicts: &Verdicts,
+    findings: &[Finding],
+    records: &[Record],
+) -> Vec<Violation> {
+    let mut violations: Vec<Violation> = verdicts.failed().cloned().collect();
+    violations.sort_by_cached_key(|violation| {
+        let is_witness = |record: &Record| violation.witnesses.iter().any(|it| it.at == record.at);
+        let position = records.iter().rposition(is_witness);
+        let rank = findings.iter().position(|finding| finding.rule == violation.rule.id);
+        (position.unwrap_or(usize::MAX), rank.unwrap_or(usize::MAX))
+    });
+    violations
 }
 
 /// Whether a project has recorded the event. A real store and other recorders also log events.
@@ -234,13 +333,14 @@ fn is_from_project(event: &Event, is_from_kit: bool) -> bool {
 }
 
 /// Turns the violations that the missing part of a real run could justify into unknown verdicts.
-/// T1 is the first verdict, so it says what is missing.
-fn allow_for_missing_records(mut verdicts: Verdicts, missing: &str) -> Verdicts {
+/// T1 is the first verdict, so it says what is missing. The violations of the `proven` rules stay.
+fn allow_for_missing_records(mut verdicts: Verdicts, missing: &str, proven: &[&str]) -> Verdicts {
     // Empty the list, and add each verdict again. The rules that were not checked stay as they are.
     let original = verdicts.clone();
     verdicts.retain(|_, _| false);
     for (rule, verdict) in original.iter() {
         let may_be_due_to_gap = match verdict {
+            Verdict::Fail(_) if proven.contains(&rule.id) => false,
             Verdict::Fail(_) => !SELF_CONTAINED_RULES.contains(&rule.id) && rule.id != "run",
             Verdict::Unknown(_) => rule.id == "T1",
             Verdict::Pass(_) | Verdict::Vacuous => false,

@@ -3,14 +3,15 @@
 //! Each real process writes a separate file. Records are merged in timestamp order, so that few
 //! records have to wait for their causes. The processes do not share a clock, but this is harmless
 //! because the sequencer orders records only by their causes. The files of one node are read one
-//! after the other.
+//! after the other. A file that holds a whole real run is first split by process.
 
 use super::Status;
 use super::input;
-use crate::is_from_real_cluster;
-use crate::read::{Problem, ReadError, Reader};
+use super::source::Source;
+use crate::read::{Problem, ReadError, TRACING_KIT, describe_kill};
 use crate::schema::{Action, Header, Node, Record, Server, Stamp};
 use crate::sequence::Sequencer;
+use crate::{RuleInfo, is_from_real_cluster, other_formats};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::BufRead;
 
@@ -20,46 +21,16 @@ pub type Location = u64;
 /// The number of bits used for the line number.
 const LINE_BITS: u32 = 40;
 
+fn locate(source: &Source, line: u64) -> Location {
+    source.number << LINE_BITS | line
+}
+
 /// Splits a location into its file number (zero-based) and line number (one-based).
 pub fn split_location(location: Location) -> (usize, u64) {
     (
         usize::try_from(location >> LINE_BITS).unwrap_or(usize::MAX),
         location & ((1 << LINE_BITS) - 1),
     )
-}
-
-struct File {
-    name: String,
-    /// The position on the command line.
-    number: u64,
-    reader: Reader<Box<dyn BufRead>>,
-    /// The next record and its line, read ahead so that files can be merged.
-    next: Option<(u64, Record)>,
-}
-
-impl File {
-    /// Reads the header.
-    fn open(number: u64, path: &str, input: Box<dyn BufRead>) -> Result<(Header, File), ReadError> {
-        let (header, reader) = Reader::open(input)?;
-        Ok((header, File { name: input::name(path).to_owned(), number, reader, next: None }))
-    }
-
-    /// Reads one record ahead. An incomplete last line ends the file, and adds a note to `notes`.
-    fn advance(&mut self, notes: &mut Vec<String>) -> Result<(), InputError> {
-        match self.reader.next_record().transpose() {
-            Ok(next) => self.next = next,
-            Err(error) if error.is_cut() => notes.push(format!(
-                "{}: line {} is incomplete: its process was killed while writing it",
-                self.name, error.line
-            )),
-            Err(error) => return Err(input_error(&self.name, &error)),
-        }
-        Ok(())
-    }
-
-    fn peek(&self) -> Option<&Record> {
-        self.next.as_ref().map(|(_, record)| record)
-    }
 }
 
 /// How the next of several files to read from is chosen.
@@ -76,12 +47,18 @@ enum MergeOrder {
 #[derive(Default)]
 pub struct Files {
     /// The file, unless several are merged.
-    single: Option<File>,
+    single: Option<Source>,
     /// The merged files that have records left, in order, by the node of their first record.
-    queues: BTreeMap<Node, VecDeque<File>>,
+    queues: BTreeMap<Node, VecDeque<Source>>,
     order: MergeOrder,
-    /// One note for each file that ends early because its process was killed.
+    /// The first error in a merged file. It is reported after the records of the other nodes.
+    error: Option<InputError>,
+    /// Remarks on lines that are not judged, such as the last one of a process that was killed.
     pub notes: Vec<String>,
+    /// The rules that the headers waive.
+    pub(super) waived: Vec<&'static RuleInfo>,
+    /// Why the causes of a converted log may be incomplete.
+    pub(super) order_doubt: Option<String>,
 }
 
 /// An error message for an unreadable file, and the resulting exit status.
@@ -93,26 +70,30 @@ impl Files {
         if let [path] = paths { Files::single(path) } else { Files::merged(paths) }
     }
 
-    /// Opens one file.
+    /// Opens one file. If it holds all processes of a real run, it is read like their files.
     pub fn single(path: &str) -> Result<(Header, Files), InputError> {
-        let input = open_input(path)?;
-        let (header, file) =
-            File::open(0, path, input).map_err(|error| input_error(input::name(path), &error))?;
-        Ok((header, Files { single: Some(file), ..Files::default() }))
+        let name = input::name(path);
+        let mut file =
+            Source::open(0, name, open_input(path)?).map_err(|error| input_error(name, &error))?;
+        let mut files = Files::default();
+        files.note_start(&mut file);
+        if let Some(parts) = files.split(&mut file) {
+            return files.merge(parts);
+        }
+        files.waived.clone_from(&file.header.waived);
+        Ok((file.header.header.clone(), Files { single: Some(file), ..files }))
     }
 
     /// Opens several files from the same run.
     pub fn merged(paths: &[String]) -> Result<(Header, Files), InputError> {
         let mut files = Files::default();
-        let mut headers = Vec::new();
-        let mut opened = Vec::new();
+        let mut sources = Vec::new();
         for (number, path) in (0..).zip(paths) {
             let name = input::name(path);
-            match File::open(number, path, open_input(path)?) {
-                Ok((header, mut file)) => {
-                    file.advance(&mut files.notes)?;
-                    headers.push((name, header));
-                    opened.push(file);
+            match Source::open(number, name, open_input(path)?) {
+                Ok(mut file) => {
+                    files.note_start(&mut file);
+                    sources.push(file);
                 }
                 Err(error) if error.is_cut() || matches!(error.problem, Problem::Empty) => {
                     files.notes.push(format!(
@@ -122,23 +103,112 @@ impl Files {
                 Err(error) => return Err(input_error(name, &error)),
             }
         }
-
-        // Queue each node's files in the order of their first records.
-        opened.sort_by_key(|file| file.peek().map(|record| record.at));
-        for file in opened {
-            if let Some(first) = file.peek() {
-                files.queues.entry(first.at.node).or_default().push_back(file);
-            }
+        if let [file] = &mut sources[..]
+            && let Some(parts) = files.split(file)
+        {
+            sources = parts;
         }
-        Ok((merge_headers(headers, files.is_real())?, files))
+        files.merge(sources)
+    }
+
+    /// Returns the parts of a file that holds all processes of a real run.
+    fn split(&mut self, file: &mut Source) -> Option<Vec<Source>> {
+        if !file.peek().is_some_and(is_from_real_cluster) {
+            return None;
+        }
+        while file.read_ahead() {}
+        if !file.holds_all_processes() {
+            return None;
+        }
+        self.note_end(file);
+        Some(file.split())
+    }
+
+    /// Queues each node's sources in the order of their first records.
+    fn merge(mut self, mut sources: Vec<Source>) -> Result<(Header, Files), InputError> {
+        let is_real = sources.iter().filter_map(Source::peek).any(is_from_real_cluster);
+        let headers = sources.iter().map(|it| (it.name.as_str(), it.header.header.clone()));
+        let header = merge_headers(headers.collect(), is_real)?;
+
+        sources.sort_by_key(|source| source.peek().map(|record| record.at));
+        for mut source in sources {
+            self.waived.extend(&source.header.waived);
+            let Some(first) = source.peek() else {
+                self.note_end(&mut source);
+                match self.error.take() {
+                    Some(error) => return Err(error),
+                    None => continue,
+                }
+            };
+            let queue = self.queues.entry(first.at.node).or_default();
+            if let Some(reason) = queue.back().and_then(|last| describe_copy(last, &source)) {
+                return Err((reason, Status::Unreadable));
+            }
+            queue.push_back(source);
+        }
+        Ok((header, self))
+    }
+
+    /// Notes what the start of a file shows.
+    fn note_start(&mut self, file: &mut Source) {
+        let header = &file.header.header;
+        let has_own_clock = !header.is_from_kit() && header.kit != TRACING_KIT;
+        if has_own_clock
+            && let Some((line, first)) = file.ahead.front()
+            && let Some(problem) = other_formats::time_unit(first.t_ns)
+        {
+            self.notes.push(format!("{}: line {line} {problem}", file.name));
+        }
+        self.take_notes(file);
+    }
+
+    /// Notes how a merged file has ended. An incomplete last line is not an error.
+    fn note_end(&mut self, file: &mut Source) {
+        self.take_notes(file);
+        let Some(error) = file.error.take() else { return };
+        if error.is_cut() {
+            self.notes.push(format!("{}: {}", file.name, describe_kill(error.line)));
+        } else {
+            self.error.get_or_insert(input_error(&file.name, &error));
+        }
+    }
+
+    fn take_notes(&mut self, file: &mut Source) {
+        let Some(reader) = &mut file.reader else { return };
+        self.notes.extend(reader.notes.drain(..).map(|note| format!("{}: {note}", file.name)));
+        self.order_doubt = self.order_doubt.take().or(reader.order_doubt.take());
+    }
+
+    /// Whether the records are read as those of separate processes, which may have been killed.
+    pub fn is_merged(&self) -> bool {
+        self.single.is_none()
+    }
+
+    fn sources(&self) -> impl Iterator<Item = &Source> {
+        self.single.iter().chain(self.queues.values().flatten())
+    }
+
+    /// Returns the location of each source's first record. Must precede reading.
+    pub(super) fn first_locations(&self) -> BTreeSet<Location> {
+        let first = |source: &Source| source.ahead.front().map(|(line, _)| locate(source, *line));
+        self.sources().filter_map(first).collect()
     }
 
     /// Returns the events that the headers say their recorders write, if any has such a list.
     pub fn declared_events(&self) -> Option<Vec<Action>> {
-        let files = self.single.iter().chain(self.queues.values().flatten());
-        let lists: Vec<&[Action]> =
-            files.filter_map(|file| file.reader.declared_events()).collect();
-        if lists.is_empty() { None } else { Some(lists.concat()) }
+        if self.sources().all(|source| source.header.events.is_none()) {
+            return None;
+        }
+        let mut events = Vec::new();
+        for source in self.sources() {
+            if let Some(listed) = &source.header.events {
+                events.extend(listed);
+            } else if source.peek().and_then(Record::server).is_some() {
+                // A server without a list writes the design's events, but promises no SystemReady.
+                events.extend(Action::DESIGN.iter().filter(|it| **it != Action::SystemReady));
+            }
+        }
+        Some(events)
     }
 
     /// Merges the files of real processes by their causes alone, so that no clock can change the
@@ -154,18 +224,18 @@ impl Files {
     }
 
     fn is_real(&self) -> bool {
-        self.queues.values().flatten().filter_map(File::peek).any(is_from_real_cluster)
+        self.queues.values().flatten().filter_map(Source::peek).any(is_from_real_cluster)
     }
 
     /// Returns the next record and its location, or `None` at the end. Reading cannot continue
     /// after an error.
     pub fn next_record(&mut self) -> Option<Result<(Location, Record), InputError>> {
         if let Some(file) = &mut self.single {
-            let next = file.reader.next_record()?;
+            let next = file.next_record()?;
             return Some(next.map_err(|error| input_error(&file.name, &error)));
         }
 
-        let node = self.next_node()?;
+        let Some(node) = self.next_node() else { return self.error.take().map(Err) };
         if let MergeOrder::ByCauses { current } = &mut self.order {
             *current = node;
         }
@@ -173,17 +243,17 @@ impl Files {
         // Take the record from the node's first file, and read ahead.
         let queue = self.queues.get_mut(&node)?;
         let file = queue.front_mut()?;
-        let (line, record) = file.next.take()?;
-        let location = file.number << LINE_BITS | line;
-        if let Err(input_error) = file.advance(&mut self.notes) {
-            return Some(Err(input_error));
-        }
+        let (line, record) = file.ahead.pop_front()?;
+        let location = locate(file, line);
+        file.read_ahead();
 
-        if file.next.is_none() {
-            queue.pop_front();
-        }
-        if queue.is_empty() {
-            self.queues.remove(&node);
+        if file.ahead.is_empty() {
+            let mut file = queue.pop_front()?;
+            let is_unreadable = file.error.as_ref().is_some_and(|error| !error.is_cut());
+            if queue.is_empty() || is_unreadable {
+                self.queues.remove(&node);
+            }
+            self.note_end(&mut file);
         }
         Some(Ok((location, record)))
     }
@@ -220,7 +290,7 @@ impl Files {
 
     /// Returns the records with causes before their effects, and an error last, if there is one.
     pub fn in_causal_order(&mut self) -> impl Iterator<Item = Result<Record, InputError>> {
-        let first_records = self.queues.values().flatten().filter_map(File::peek);
+        let first_records = self.queues.values().flatten().filter_map(Source::peek);
         let incarnations = first_records.map(|record| (record.at.node, record.at.inc)).collect();
         CausalOrder {
             files: self,
@@ -256,9 +326,10 @@ impl Iterator for CausalOrder<'_> {
                     // Hide a cause from the sequencer if its process has no file. Waiting for it
                     // would hold back all later records.
                     let cause = record.cause;
-                    let is_merged = self.files.single.is_none();
-                    if is_merged
-                        && cause.is_some_and(|at| !self.incarnations.contains(&(at.node, at.inc)))
+                    if self.files.is_merged()
+                        && let Some(at) = cause
+                        && !self.incarnations.contains(&(at.node, at.inc))
+                        && !self.files.is_unread(at)
                     {
                         record.cause = None;
                     }
@@ -278,8 +349,22 @@ impl Iterator for CausalOrder<'_> {
     }
 }
 
-fn first_record(queue: &VecDeque<File>) -> Option<&Record> {
+fn first_record(queue: &VecDeque<Source>) -> Option<&Record> {
     queue.front()?.peek()
+}
+
+/// Returns an error message if two sources begin with the same stamp.
+fn describe_copy(first: &Source, second: &Source) -> Option<String> {
+    let (first_line, original) = first.ahead.front()?;
+    let (line, record) = second.ahead.front()?;
+    if original.at != record.at {
+        return None;
+    }
+    Some(format!(
+        "{}: line {line} is record {}, and so is line {first_line} of {}; remove the copy or the \
+         earlier run, or increase `inc` at each restart",
+        second.name, record.at, first.name
+    ))
 }
 
 fn open_input(path: &str) -> Result<Box<dyn BufRead>, InputError> {

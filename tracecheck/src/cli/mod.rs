@@ -9,6 +9,7 @@ pub mod files;
 pub mod input;
 pub mod output;
 mod runs;
+mod source;
 mod verdict_table;
 
 #[derive(Clone, Copy, clap::ValueEnum)]

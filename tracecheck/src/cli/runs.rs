@@ -1,11 +1,11 @@
 //! Decides which of the files on the command line belong to the same run.
 
 use super::input;
-use crate::is_from_real_cluster;
-use crate::read::Reader;
-use crate::schema::{Header, RunId, Stamp};
+use crate::read::{Problem, ReadError, Reader};
+use crate::schema::{Header, Record, RunId};
+use crate::{is_from_real_cluster, other_formats};
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::io::BufRead;
 
 /// The files that are judged together.
 pub(super) struct Run {
@@ -28,9 +28,9 @@ pub(super) fn group(arguments: &[String]) -> Vec<Run> {
         // judged alone.
         let mut cluster = file.cluster_among(&clusters);
         if let Some(id) = cluster
-            && let Some(first) = file.first
+            && let Some((_, first)) = &file.first
         {
-            let is_new = first_records.insert((&id.name, id.seed, first));
+            let is_new = first_records.insert((&id.name, id.seed, first.at));
             if !is_new {
                 cluster = None;
             }
@@ -47,24 +47,44 @@ pub(super) fn group(arguments: &[String]) -> Vec<Run> {
                 runs[index].is_merged = true;
             }
             None => {
-                // A cluster of one server may have only one file, which is then the whole run.
-                let is_merged =
-                    file.header.as_ref().is_some_and(|header| header.servers.len() == 1);
                 run_of_cluster.push((cluster, runs.len()));
-                runs.push(Run { paths: vec![path], is_merged });
+                runs.push(Run { paths: vec![path], is_merged: false });
             }
         }
     }
     runs
 }
 
-/// Returns the files in a directory if any of them identifies its cluster, or else the path itself.
+/// Returns the files in a directory. If none of several identifies its cluster, returns those that
+/// are unreadable, or else the directory itself.
 fn expand(path: &str) -> Vec<TraceFile> {
-    let files: Vec<TraceFile> = input::traces_in(path).into_iter().map(TraceFile::peek).collect();
-    if Path::new(path).is_dir() && files.iter().all(|file| file.cluster().is_none()) {
-        return vec![TraceFile::peek(path.to_owned())];
+    let mut files: Vec<TraceFile> =
+        input::traces_in(path).into_iter().map(TraceFile::peek).collect();
+    if files.len() == 1 || files.iter().any(|file| file.cluster().is_some()) {
+        return files;
     }
-    files
+    files.retain(|file| file.is_unreadable);
+    if files.is_empty() { vec![TraceFile::peek(path.to_owned())] } else { files }
+}
+
+/// Says why the traces in a directory were not grouped. Returns `None` for any other path.
+pub(super) fn explain_directory(path: &str) -> Option<String> {
+    let paths = input::traces_in(path).into_iter().filter(|file| file != path);
+    let (file, (line, record)) =
+        paths.map(TraceFile::peek).find_map(|file| Some((file.path, file.first?)))?;
+    if let Some(problem) = other_formats::time_unit(record.t_ns) {
+        return Some(format!("{file}: line {line} {problem}"));
+    }
+
+    let reason = if is_from_real_cluster(&record) {
+        format!("the header of {file} has seed 0")
+    } else {
+        format!("`t_ns` in line {line} of {file} is not in nanoseconds since 1970")
+    };
+    Some(format!(
+        "{path} is a directory whose files do not identify a real cluster: {reason}. Specify the \
+         trace files instead, or add --merge if they are one run"
+    ))
 }
 
 /// What the first two lines of a file show.
@@ -72,43 +92,46 @@ fn expand(path: &str) -> Vec<TraceFile> {
 struct TraceFile {
     path: String,
     header: Option<Header>,
-    /// The stamp of the first record.
-    first: Option<Stamp>,
-    is_real: bool,
+    /// The first record and its line.
+    first: Option<(u64, Record)>,
+    /// Whether it ends before its first record is complete.
     is_empty: bool,
+    is_unreadable: bool,
 }
 
 impl TraceFile {
-    /// Reads the first two lines. Ignores errors, which are reported when the file is judged.
+    /// Reads the first two lines. Errors are reported later, when the file is judged.
     fn peek(path: String) -> TraceFile {
         let mut file = TraceFile { path, ..TraceFile::default() };
-        let Ok(metadata) = std::fs::metadata(&file.path) else { return file };
-        // Leave a pipe alone, because it can be read only once.
-        if !metadata.is_file() || file.path == "-" {
+        if !input::is_regular_file(&file.path) {
             return file;
         }
-
-        file.is_empty = metadata.len() == 0;
-        if let Ok(input) = input::open(&file.path)
-            && let Ok((header, mut reader)) = Reader::open(input)
-        {
-            if let Some(Ok((_, record))) = reader.next_record() {
-                file.first = Some(record.at);
-                file.is_real = is_from_real_cluster(&record);
+        match input::open(&file.path).map(|input| file.read_start(input)) {
+            Ok(Ok(())) => {}
+            Ok(Err(ReadError { problem: Problem::Cut | Problem::Empty, .. })) => {
+                file.is_empty = true
             }
-            file.header = Some(header);
+            _ => file.is_unreadable = true,
         }
         file
+    }
+
+    fn read_start(&mut self, input: impl BufRead) -> Result<(), ReadError> {
+        let (header, mut reader) = Reader::open(input)?;
+        self.header = Some(header);
+        self.first = reader.next_record().transpose()?;
+        Ok(())
     }
 
     /// Returns the real cluster that wrote the file. Seed 0 identifies none.
     fn cluster(&self) -> Option<&RunId> {
         let run = &self.header.as_ref()?.run;
-        if self.is_real && run.seed != 0 { Some(run) } else { None }
+        let (_, first) = self.first.as_ref()?;
+        if is_from_real_cluster(first) && run.seed != 0 { Some(run) } else { None }
     }
 
     /// Returns the cluster to which the file belongs. A process that is killed at startup leaves
-    /// only a header, or an empty file, which is assigned if all other files name the same cluster.
+    /// only a header, or part of one, which is assigned if all other files name the same cluster.
     fn cluster_among<'a>(&self, clusters: &[&'a RunId]) -> Option<&'a RunId> {
         if let Some(header) = &self.header {
             return clusters.iter().copied().find(|id| **id == header.run);

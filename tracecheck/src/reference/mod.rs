@@ -101,7 +101,7 @@ impl Field {
         if self.is_list {
             schema = json!({ "type": "array", "items": schema });
         }
-        if self.is_optional {
+        if self.is_optional || self.is_list {
             schema = json!({ "anyOf": [schema, { "type": "null" }] });
         }
         schema["description"] = self.meaning.into();

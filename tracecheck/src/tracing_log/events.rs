@@ -4,69 +4,36 @@
 //! entry with one of the design's tags becomes that event only if it has all the fields. Any other
 //! entry becomes `Logged`.
 
+use super::entry::{Entry, field};
 use super::nodes::Nodes;
-use super::{Entry, field};
+use super::tags::{design_action, evidence_for};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use tracecheck_schema::Action::{self, *};
 use tracecheck_schema::{EntryId, Event, Fields, KitEvent, KvOutcome, Node, Op, Server, Trace};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The events that the rules take as evidence for others.
-const ELECTIONS: &[Action] =
-    &[CoordFail, Proposal, VoteRequest, VoteConfirm, ProposalAccepted, CoordElected];
-const REPLICATION: &[Action] = &[AppendEntry, AppendConfirm, CoordCommit];
-pub(super) const REQUESTS: &[Action] = &[PutRecvd, PutFwdRecvd, GetRecvd, GetFwdRecvd];
-
-/// The rest of the design's events.
-const OTHERS: &[Action] = &[
-    ServerStart,
-    ServerJoining,
-    ServerJoined,
-    ServerFail,
-    SystemReady,
-    VoteReject,
-    ProposalRejected,
-    AppendReject,
-    ServerCommit,
-    KvslibStart,
-    KvslibStop,
-    PutFwd,
-    PutResult,
-    GetFwd,
-    GetResult,
-];
-
-/// Returns the action for a tag, if it is one of the design's.
-pub(super) fn design_action(tag: &str) -> Option<Action> {
-    let groups = [ELECTIONS, REPLICATION, REQUESTS, OTHERS];
-    Action::from_name(tag).filter(|action| groups.iter().any(|group| group.contains(action)))
-}
-
-/// Returns the events that the rules may expect before or after this one.
-fn evidence_for(action: Action) -> &'static [&'static [Action]] {
-    match (action, action.trace()) {
-        (CoordFail, _) | (_, Trace::Etrace | Trace::Ctrace) => &[ELECTIONS],
-        (_, Trace::Ltrace) => &[ELECTIONS, REPLICATION],
-        (PutResult | GetResult, _) => &[ELECTIONS, REPLICATION, REQUESTS],
-        (KvslibStart | KvslibStop, _) | (_, Trace::Strace) => &[],
-        _ => &[REQUESTS],
-    }
+/// The events of a log.
+pub(super) struct Events {
+    /// One for each entry.
+    pub(super) events: Vec<Event>,
+    /// The actions that cannot always be converted, each with the first such line.
+    pub(super) incomplete: BTreeMap<Action, u64>,
 }
 
 /// Returns the event for each entry. The entries are in causal order.
-pub(super) fn convert(entries: &[Entry], nodes: &Nodes) -> Vec<Event> {
+pub(super) fn convert(entries: &[Entry], nodes: &Nodes) -> Events {
     // Convert each entry that has all fields, and note the actions of those that do not.
     let peers = forwarding_peers(entries, nodes);
     let mut converted = Vec::new();
-    let mut incomplete = BTreeSet::new();
+    let mut incomplete = BTreeMap::new();
     for (entry, peer) in entries.iter().zip(peers) {
         let action = design_action(&entry.tag);
         let event = action.and_then(|action| Body { entry, nodes, peer }.event(action));
         if let Some(action) = action
             && event.is_none()
         {
-            incomplete.insert(action);
+            incomplete.entry(action).or_insert(entry.line);
         }
         converted.push(event);
     }
@@ -80,13 +47,13 @@ pub(super) fn convert(entries: &[Entry], nodes: &Nodes) -> Vec<Event> {
             _ => events.push(logged(entry)),
         }
     }
-    events
+    Events { events, incomplete }
 }
 
 /// Whether none of the evidence for an action is among the `incomplete` actions.
-fn has_evidence(action: Action, incomplete: &BTreeSet<Action>) -> bool {
+pub(super) fn has_evidence(action: Action, incomplete: &BTreeMap<Action, u64>) -> bool {
     let mut evidence = evidence_for(action).iter().copied().flatten();
-    evidence.all(|action| !incomplete.contains(action))
+    evidence.all(|action| !incomplete.contains_key(action))
 }
 
 /// Converts an entry to a `Logged` event with its tag as the name.

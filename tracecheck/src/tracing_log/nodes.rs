@@ -1,7 +1,7 @@
 //! Decides which node each tracer is, and resolves the IDs by which events name nodes.
 
-use super::Entry;
-use super::events::{REQUESTS, design_action};
+use super::entry::Entry;
+use super::tags::{REQUESTS, design_action};
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_schema::{Action, Node, Server, Trace};
 
@@ -13,6 +13,9 @@ struct Tracer {
     /// The `ServerId`s of the events that a server records about itself.
     server_ids: BTreeSet<String>,
     has_server_events: bool,
+    has_started: bool,
+    /// Whether it records events of elections or of the log.
+    runs_raft: bool,
     client_id: Option<String>,
     has_system_ready: bool,
 }
@@ -32,6 +35,9 @@ impl Tracer {
         }
         self.has_server_events |=
             is_about_itself || action.trace() == Trace::Ltrace || REQUESTS.contains(&action);
+        self.has_started |= action == Action::ServerStart;
+        self.runs_raft |=
+            action == Action::CoordFail || matches!(action.trace(), Trace::Etrace | Trace::Ltrace);
         self.has_system_ready |= action == Action::SystemReady;
     }
 
@@ -54,7 +60,7 @@ impl Tracer {
 }
 
 /// The nodes of a log.
-pub(super) struct Nodes {
+pub(crate) struct Nodes {
     pub(super) by_tracer: BTreeMap<String, Node>,
     /// The servers by their `ServerId`.
     servers: BTreeMap<String, Server>,
@@ -65,15 +71,23 @@ pub(super) struct Nodes {
 impl Nodes {
     /// Tracers with the same `ServerId` are one server. Any tracer that is neither a server nor the
     /// run's controller becomes a client, to which the fewest rules apply.
-    pub(super) fn new(entries: &[Entry]) -> Result<Nodes, &'static str> {
+    pub(crate) fn new(entries: &[Entry]) -> Result<Nodes, &'static str> {
         let mut tracers: BTreeMap<&str, Tracer> = BTreeMap::new();
         for entry in entries {
             tracers.entry(&entry.moment.tracer).or_default().observe(entry);
         }
 
+        // Every server counts as a voter. So if servers record their start, a name or a received
+        // request is not enough to make a tracer one.
+        let has_starts = tracers.values().any(|tracer| tracer.has_started);
+        let server_id = |name: &str, tracer: &Tracer| {
+            let is_bystander = has_starts && !tracer.has_started && !tracer.runs_raft;
+            if is_bystander { None } else { tracer.server_id(name) }
+        };
+
         // Number the servers.
         let ids: BTreeSet<String> =
-            tracers.iter().filter_map(|(name, tracer)| tracer.server_id(name)).collect();
+            tracers.iter().filter_map(|(name, tracer)| server_id(name, tracer)).collect();
         let mut servers = BTreeMap::new();
         for (id, number) in assign_numbers(ids.iter().map(String::as_str), u8::MAX.into()) {
             let number = u8::try_from(number).map_err(|_| "the log has more than 255 servers")?;
@@ -84,7 +98,7 @@ impl Nodes {
         let mut by_tracer = BTreeMap::new();
         let mut others = Vec::new();
         for (&name, tracer) in &tracers {
-            if let Some(id) = tracer.server_id(name) {
+            if let Some(id) = server_id(name, tracer) {
                 by_tracer.insert(name.to_owned(), Node::Server(servers[&id]));
             } else if tracer.has_system_ready && tracer.client_id.is_none() {
                 by_tracer.insert(name.to_owned(), Node::Run);
@@ -105,7 +119,7 @@ impl Nodes {
     }
 
     /// Returns the node that recorded an entry of the log.
-    pub(super) fn of(&self, entry: &Entry) -> Node {
+    pub(crate) fn of(&self, entry: &Entry) -> Node {
         self.by_tracer[&entry.moment.tracer]
     }
 

@@ -1,12 +1,19 @@
 //! Converts a whole log to a header and records, whose causes yield the order of the clocks.
 
+use super::entry::{Entry, Moment, find_reset, sort};
+use super::events::{self, Events, has_evidence};
 use super::nodes::Nodes;
-use super::{Entry, Moment, NS_PER_LINE, TRACING_KIT, events, sort};
 use std::collections::BTreeMap;
 use tracecheck_schema::{
-    Durability, Event, Fields, Header, KitEvent, Node, Record, RunId, SCHEMA, Stamp,
+    Action, Durability, Event, Fields, Header, KitEvent, Node, Record, RunId, SCHEMA, Stamp,
 };
 use xxhash_rust::xxh3::Xxh3Default;
+
+/// The `kit` in the header of a converted DistributedClocks log.
+pub const TRACING_KIT: &str = "DistributedClocks/tracing";
+
+/// A DistributedClocks log has no times, so each line counts as one second.
+pub const NS_PER_LINE: u64 = 1_000_000_000;
 
 /// The tags that the library itself records.
 const CREATE_TRACE: &str = "CreateTrace";
@@ -16,11 +23,20 @@ const RECEIVE_TOKEN: &str = "ReceiveTokenTrace";
 /// Records in causal order, each with its line.
 type Records = Vec<(u64, Record)>;
 
+/// A log as a trace.
+pub(crate) struct Conversion {
+    pub(crate) header: Header,
+    pub(crate) records: Records,
+    /// The design's events that are converted, unless all are.
+    pub(crate) events: Option<Vec<Action>>,
+    /// One note for each of the design's tags that cannot always be converted.
+    pub(crate) notes: Vec<String>,
+    /// Why the records' causes may be incomplete.
+    pub(crate) order_doubt: Option<String>,
+}
+
 /// Returns the trace for a log. If the log `is_cut`, the trace has no RunEnd.
-pub(crate) fn convert(
-    mut entries: Vec<Entry>,
-    is_cut: bool,
-) -> Result<(Header, Records), &'static str> {
+pub(crate) fn convert(mut entries: Vec<Entry>, is_cut: bool) -> Result<Conversion, &'static str> {
     let last_line = entries.last().map_or(1, |entry| entry.line);
     sort(&mut entries);
     let nodes = Nodes::new(&entries)?;
@@ -35,7 +51,8 @@ pub(crate) fn convert(
         builder.push(1, Node::Run, event, None);
     }
 
-    for (entry, event) in entries.iter().zip(events::convert(&entries, &nodes)) {
+    let Events { events, incomplete } = events::convert(&entries, &nodes);
+    for (entry, event) in entries.iter().zip(events) {
         // Skip CreateTrace. It has no fields, and would precede the start of every node.
         if entry.tag != CREATE_TRACE {
             builder.add(entry, nodes.of(entry), event);
@@ -48,7 +65,35 @@ pub(crate) fn convert(
         let event = Event::RunEnd { records: builder.records.len() as u64, completed: false };
         builder.push(last_line, Node::Run, event, None);
     }
-    Ok((header, builder.records))
+
+    Ok(Conversion {
+        header,
+        events: converted_actions(&incomplete),
+        notes: incomplete
+            .iter()
+            .map(|(action, line)| describe_incomplete(*action, *line))
+            .collect(),
+        order_doubt: builder.order_doubt(&entries),
+        records: builder.records,
+    })
+}
+
+/// Returns the list for a header's `events`, in which SystemReady would be a promise.
+fn converted_actions(incomplete: &BTreeMap<Action, u64>) -> Option<Vec<Action>> {
+    if incomplete.is_empty() {
+        return None;
+    }
+    let mut actions = Action::DESIGN.to_vec();
+    actions.retain(|action| *action != Action::SystemReady && has_evidence(*action, incomplete));
+    Some(actions)
+}
+
+fn describe_incomplete(action: Action, line: u64) -> String {
+    format!(
+        "line {line} cannot be converted to {}: a field is missing, or its tracer or an ID is not \
+         the expected kind of node. It is not judged, nor are events that depend on it",
+        action.name()
+    )
 }
 
 fn header(entries: &[Entry], nodes: &Nodes) -> Header {
@@ -87,9 +132,23 @@ struct Builder<'a> {
     tracers: BTreeMap<&'a str, Vec<Converted<'a>>>,
     /// The entry that generated each token.
     tokens: BTreeMap<String, Converted<'a>>,
+    /// Whether a token is received that no earlier line generates.
+    has_unknown_token: bool,
 }
 
 impl<'a> Builder<'a> {
+    /// Once a counter has gone back, only tokens show which entries caused which.
+    fn order_doubt(&self, entries: &[Entry]) -> Option<String> {
+        let line = find_reset(entries)?;
+        if !self.tokens.is_empty() && !self.has_unknown_token {
+            return None;
+        }
+        Some(format!(
+            "a clock starts again in line {line}, so the order of events is unknown. Pass the log \
+             in its original order, with the lines of its tokens"
+        ))
+    }
+
     /// Adds the record for an entry, with the cause that its clock implies.
     fn add(&mut self, entry: &'a Entry, node: Node, event: Event) {
         // Forget the tracer's earlier entries if its counter has gone back, as after a restart:
@@ -103,7 +162,10 @@ impl<'a> Builder<'a> {
         // Prefer a token, which identifies its sender even if the sender's clock has started again.
         let mut causes = match self.token_sender(entry) {
             Some(sender) => vec![sender],
-            None => self.causes(moment),
+            None => {
+                self.has_unknown_token |= entry.tag == RECEIVE_TOKEN;
+                self.causes(moment)
+            }
         };
 
         // A record has only one cause, so add a receipt for each of the others. There are others

@@ -16,6 +16,7 @@ pub(super) struct Summary {
     obligations: u64,
     /// The number of rules that need events which the recorder does not write.
     not_checked: usize,
+    waived: Vec<&'static str>,
     broken: Vec<ViolatedRule>,
     /// Rules that could not be judged, with the reason.
     unknown: Vec<(&'static str, String)>,
@@ -91,6 +92,7 @@ impl Summary {
             held,
             obligations,
             not_checked: verdicts.not_checked().len(),
+            waived: verdicts.waived().iter().map(|rule| rule.id).collect(),
             broken,
             unknown,
         }

@@ -15,7 +15,7 @@ mod stats;
 mod trace;
 mod view;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use std::process::ExitCode;
 use tracecheck::cli::output::{self, Output};
 use tracecheck::cli::{Color, Status, check, files, input};
@@ -41,7 +41,8 @@ enum Command {
     /// elections, the last 1,024 AppendEntries on each link, and a vector clock for each message
     /// that carries new information (8 bytes per node). A run of a million records with 20,000
     /// entries takes about 35 MB. With --merge, records are also buffered until their causes have
-    /// been read. The trace of a project or of another recorder is kept in memory.
+    /// been read. The trace of a project or of another recorder is kept in memory, and so is a
+    /// file of a real run that is passed alone.
     ///
     /// If the trace is not from raftlab's own recorder, rules that need events it does not record
     /// are reported as not checked.
@@ -97,7 +98,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let mut cli = Cli::parse_from(std::env::args_os().flat_map(input::expand));
+    let mut cli = Cli::parse_from(input::expand_globs(&Cli::command(), std::env::args_os()));
 
     // These commands read their files as one run, so replace a directory by the traces in it.
     if let Command::View(view::Args { files, .. })

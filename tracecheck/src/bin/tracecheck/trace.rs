@@ -2,50 +2,36 @@
 //! another for the events.
 
 use crate::Status;
-use crate::files::{Files, InputError, input_error};
+use crate::files::{Files, InputError};
 use crate::input;
 use std::cell::RefCell;
-use std::io::{BufRead, Cursor, Read};
-use std::path::Path;
-use tracecheck::cli::checker::Checker;
+use std::io::BufRead;
+use tracecheck::cli::checker::{Checker, Waivers};
 use tracecheck::linear::formats::{Format, LoadError, Loaded, load};
 use tracecheck::outages::{Outage, Outages};
-use tracecheck::read::Reader;
-use tracecheck::schema::{Action, Header, Record};
-use tracecheck::sequence::Sequencer;
+use tracecheck::schema::{Header, Record};
 
 /// A single file, or the per-process files of one run.
 pub(crate) struct Trace<'a> {
     path: &'a str,
-    other_paths: &'a [String],
-    /// One note for each merged file that ends early. Empty until the files have been read.
+    paths: &'a [String],
+    /// Remarks on lines that are not judged. Empty until the files have been read.
     pub(crate) notes: RefCell<Vec<String>>,
-    /// The contents of standard input, which can be read only once.
-    stdin_bytes: Option<Vec<u8>>,
 }
 
 impl<'a> Trace<'a> {
     /// # Errors
     ///
-    /// Returns an error if standard input cannot be read.
+    /// Returns an error if a pipe cannot be read.
     ///
     /// # Panics
     ///
     /// Panics if `paths` is empty, which the command line prevents.
     pub(crate) fn new(paths: &'a [String]) -> Result<Trace<'a>, InputError> {
-        let (path, other_paths) = paths.split_first().expect("the command line requires a file");
-        let mut trace = Trace { path, other_paths, notes: RefCell::default(), stdin_bytes: None };
-        if path == "-" && other_paths.is_empty() {
-            let mut bytes = Vec::new();
-            if let Err(error) = std::io::stdin().read_to_end(&mut bytes) {
-                return Err((format!("cannot read standard input: {error}"), Status::Unreadable));
-            }
-            trace.stdin_bytes = Some(bytes);
-        } else if paths.iter().any(|path| path == "-") {
-            let reason = "cannot merge standard input with other traces; save it to a file first";
-            return Err((reason.to_owned(), Status::Unreadable));
+        for path in paths {
+            input::retain(path).map_err(|error| (format!("{error:#}"), Status::Unreadable))?;
         }
-        Ok(trace)
+        Ok(Trace { path: &paths[0], paths, notes: RefCell::default() })
     }
 
     pub(crate) fn name(&self) -> &'a str {
@@ -54,42 +40,17 @@ impl<'a> Trace<'a> {
 
     /// Whether the run consists of several files.
     fn is_merged(&self) -> bool {
-        !self.other_paths.is_empty()
-    }
-
-    /// Opens all files as one run.
-    fn open_merged(&self) -> Result<(Header, Files), InputError> {
-        let mut paths = vec![self.path.to_owned()];
-        paths.extend_from_slice(self.other_paths);
-        Files::merged(&paths)
+        self.paths.len() > 1
     }
 
     /// Creates the judge for these files.
-    pub(crate) fn judge(&self, header: &Header) -> Checker {
-        Checker::new(header, self.declared_events().as_deref(), self.path, self.is_merged())
+    pub(crate) fn judge(&self, waivers: &Waivers) -> Result<Checker, InputError> {
+        let (header, files) = Files::of_run(self.paths)?;
+        Checker::of_files(&header, &files, self.path, waivers)
     }
 
-    /// Returns the events that the headers list. Ignores errors, which reading the records reports.
-    fn declared_events(&self) -> Option<Vec<Action>> {
-        if self.is_merged() {
-            let (_, files) = self.open_merged().ok()?;
-            return files.declared_events();
-        }
-        let (_, reader) = self.open().ok()?;
-        reader.declared_events().map(<[Action]>::to_vec)
-    }
-
-    fn input(&self) -> Result<Box<dyn BufRead + '_>, InputError> {
-        Ok(match &self.stdin_bytes {
-            Some(bytes) => Box::new(Cursor::new(bytes)),
-            None => {
-                input::open(self.path).map_err(|error| (error.to_string(), Status::Unreadable))?
-            }
-        })
-    }
-
-    fn open(&self) -> Result<(Header, Reader<Box<dyn BufRead + '_>>), InputError> {
-        Reader::open(self.input()?).map_err(|error| input_error(self.name(), &error))
+    fn input(&self) -> Result<Box<dyn BufRead>, InputError> {
+        input::open(self.path).map_err(|error| (error.to_string(), Status::Unreadable))
     }
 
     /// Loads the history if the file is in a third-party format.
@@ -107,11 +68,7 @@ impl<'a> Trace<'a> {
     }
 
     pub(crate) fn header(&self) -> Result<Header, InputError> {
-        if self.is_merged() {
-            self.open_merged().map(|(header, _)| header)
-        } else {
-            self.open().map(|(header, _)| header)
-        }
+        Files::of_run(self.paths).map(|(header, _)| header)
     }
 
     /// Calls `on_record` with each record and its line, in the judge's order. Returns a message
@@ -120,25 +77,27 @@ impl<'a> Trace<'a> {
         &self,
         mut on_record: impl FnMut(u64, Record),
     ) -> Result<Option<String>, InputError> {
-        if self.is_merged() {
-            let (header, mut files) = self.open_merged()?;
-            files.ignore_real_clocks(&header);
-            while let Some(next) = files.next_record() {
-                let (location, record) = next?;
-                on_record(location, record);
+        let (header, mut files) = Files::of_run(self.paths)?;
+        files.ignore_real_clocks(&header);
+        let result = std::iter::from_fn(|| files.next_record())
+            .try_for_each(|next| next.map(|(location, record)| on_record(location, record)));
+        self.finish(files, result)
+    }
+
+    /// Keeps the notes of a pass, and tells a truncated file from an unreadable one.
+    fn finish(
+        &self,
+        files: Files,
+        result: Result<(), InputError>,
+    ) -> Result<Option<String>, InputError> {
+        *self.notes.borrow_mut() = files.notes;
+        match result {
+            Ok(()) => Ok(None),
+            Err((message, Status::Unknown)) => {
+                Ok(Some(message.trim_start_matches(&format!("{}: ", self.name())).to_owned()))
             }
-            *self.notes.borrow_mut() = files.notes;
-            return Ok(None);
+            Err(error) => Err(error),
         }
-        let (_, mut reader) = self.open()?;
-        while let Some(next) = reader.next_record() {
-            match next {
-                Ok((line, record)) => on_record(line, record),
-                Err(error) if error.is_cut() => return Ok(Some(error.to_string())),
-                Err(error) => return Err(input_error(self.name(), &error)),
-            }
-        }
-        Ok(None)
     }
 
     /// Like [`Trace::for_each_record`], but in causal order, and with a record for each outage.
@@ -163,27 +122,16 @@ impl<'a> Trace<'a> {
         &self,
         mut on_record: impl FnMut(Record),
     ) -> Result<Option<String>, InputError> {
-        if self.is_merged() {
-            let (_, mut files) = self.open_merged()?;
-            for next in files.in_causal_order() {
-                on_record(next?);
-            }
-            *self.notes.borrow_mut() = files.notes;
-            return Ok(None);
-        }
-        let mut sequencer = Sequencer::new();
-        let truncation = self.for_each_record(|_, record| {
-            sequencer.push((), record, |(), record| on_record(record))
-        })?;
-        sequencer.finish(|(), record| on_record(record));
-        Ok(truncation)
+        let (_, mut files) = Files::of_run(self.paths)?;
+        let result = files.in_causal_order().try_for_each(|next| next.map(&mut on_record));
+        self.finish(files, result)
     }
 }
 
 /// Reads a run in advance, for what only later records show. Reads nothing from a pipe, which
 /// cannot be read a second time.
 pub(crate) fn read_ahead(paths: &[String], on_record: impl FnMut(Record)) {
-    if paths.iter().all(|path| path != "-" && Path::new(path).is_file())
+    if paths.iter().all(|path| input::is_regular_file(path))
         && let Ok((_, mut files)) = Files::of_run(paths)
     {
         files.in_causal_order().flatten().for_each(on_record);

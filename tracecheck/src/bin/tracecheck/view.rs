@@ -13,7 +13,8 @@ use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use tracecheck::answers::Comparison;
-use tracecheck::cli::checker::Checked;
+use tracecheck::cli::check::describe_waivers;
+use tracecheck::cli::checker::{Checked, Waivers};
 use tracecheck::linear::formats::Loaded;
 use tracecheck::otlp::Spans;
 use tracecheck::read::NS_PER_LINE;
@@ -30,6 +31,8 @@ pub(crate) struct Args {
     /// Output file; written next to the trace by default.
     #[arg(short, long, value_name = "HTML")]
     output: Option<PathBuf>,
+    #[command(flatten)]
+    waivers: Waivers,
     /// Open the page in the browser.
     #[arg(long)]
     open: bool,
@@ -70,7 +73,7 @@ enum ExportFormat {
 /// A page, and what the command reports about it.
 struct BuiltPage {
     page: Page,
-    verdicts: Verdicts,
+    verdict: String,
     /// Why the input could not be read to its end.
     truncation: Option<String>,
 }
@@ -82,7 +85,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     }
     let target = output_path(&inputs, args.output.as_deref(), "html")?;
 
-    let BuiltPage { page, verdicts, truncation } = match build_page(args) {
+    let BuiltPage { page, verdict, truncation } = match build_page(args) {
         Ok(done) => done,
         Err((problem, status)) => {
             print_error(&problem);
@@ -92,7 +95,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     fs::write(&target, &page.html).with_context(|| write_error_message(&target))?;
 
     let display_path = target.display();
-    out.line(&format!("{display_path}: {} events, {}", page.events, describe_verdicts(&verdicts)))?;
+    out.line(&format!("{display_path}: {} events, {verdict}", page.events))?;
     if let Some(omitted_note) = omitted_events_note(&page) {
         out.paragraph("", &omitted_note)?;
     }
@@ -109,11 +112,12 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     Ok(if truncation.is_some() { Status::Unknown } else { Status::Pass })
 }
 
-fn describe_verdicts(verdicts: &Verdicts) -> String {
-    match (verdicts.overall(), verdicts.failed().next()) {
+fn describe_verdicts(verdicts: &Verdicts, earliest_first: &[Violation]) -> String {
+    match (verdicts.overall(), earliest_first.first()) {
         (_, Some(violation)) if violation.rule.id == "run" => "the run failed".to_owned(),
         (_, Some(violation)) => format!("{} was violated", violation.rule.id),
         (Overall::Pass, None) => match verdicts.not_checked().len() {
+            0 if !verdicts.waived().is_empty() => "every other rule held".to_owned(),
             0 => "every rule held".to_owned(),
             count => format!("no rule was violated, and {count} were not checked"),
         },
@@ -142,26 +146,19 @@ fn build_page(args: &Args) -> Result<BuiltPage, InputError> {
         }
     };
 
-    let mut judge = trace.judge(&header);
+    let mut judge = trace.judge(&args.waivers)?;
     let truncation = trace.for_each_record(|line, record| judge.push(line, record))?;
-    for note in trace.notes.borrow().iter() {
+    let Checked { verdicts, earliest_first: violations, notes, .. } =
+        judge.finish(truncation.is_some(), &[]);
+    for note in trace.notes.borrow().iter().chain(&notes) {
         print_error(note);
     }
-    let Checked { verdicts, violations: located, .. } = judge.finish(truncation.is_some(), &[]);
+    let verdict = describe_verdicts(&verdicts, &violations) + &describe_waivers(&verdicts);
 
-    // List the violations in the order in which they were found, because the first may have caused
-    // the others. Then add the failed rules that are still missing.
-    let mut violations: Vec<Violation> = located.into_iter().map(|it| it.violation).collect();
-    for violation in verdicts.failed() {
-        if !violations.iter().any(|known| known.rule.id == violation.rule.id) {
-            violations.push(violation.clone());
-        }
-    }
-
-    let mut view = View::new(&header, verdicts.clone(), violations, options).comparing(comparison);
+    let mut view = View::new(&header, verdicts, violations, options).comparing(comparison);
     trace.for_each_with_outages(|record| view.push(record))?;
     let page = view.page(&name_of_run(&args.files), truncation.as_deref());
-    Ok(BuiltPage { page, verdicts, truncation })
+    Ok(BuiltPage { page, verdict, truncation })
 }
 
 /// Creates the page for a history in a third-party format.
@@ -173,16 +170,17 @@ fn build_history_page(
 ) -> BuiltPage {
     let (header, records) = history::records(name, &loaded.history);
     let verdicts = history::judge(&header, &records, loaded.cut.is_none());
-    let violations = verdicts.failed().cloned().collect();
+    let violations: Vec<Violation> = verdicts.failed().cloned().collect();
+    let verdict = describe_verdicts(&verdicts, &violations);
     // For a history, `--from` is a line number, but it was parsed as seconds.
     let from = options.from.map(|from| from / NS_PER_LINE);
     let options = Options { lines: true, from, ..options };
-    let mut view = View::new(&header, verdicts.clone(), violations, options).comparing(comparison);
+    let mut view = View::new(&header, verdicts, violations, options).comparing(comparison);
     for record in records {
         view.push(record);
     }
     let page = view.page(name, loaded.cut.as_deref());
-    BuiltPage { page, verdicts, truncation: loaded.cut.clone() }
+    BuiltPage { page, verdict, truncation: loaded.cut.clone() }
 }
 
 fn omitted_events_note(page: &Page) -> Option<String> {

@@ -12,8 +12,8 @@
 
 use super::{Format, LoadError, Loaded, describe_cut};
 use crate::linear::History;
-use crate::tracing_log::{Entry, Moment, sort};
-use std::collections::BTreeMap;
+use crate::tracing_log::{Entry, Moment, Nodes, sort};
+use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_schema::{KvCall, KvOutcome};
 
 /// The order of lines according to their vector clocks.
@@ -34,7 +34,7 @@ impl Causality {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Action {
     Get,
     Put,
@@ -59,6 +59,7 @@ pub(super) fn read(text: &str) -> Result<Loaded, LoadError> {
     }
 
     let sorted = sort(&mut entries);
+    remove_echoes(&mut entries);
     let mut clients = Clients::default();
     for entry in entries {
         if let Some(action) = parse_action(&entry.tag) {
@@ -68,6 +69,24 @@ pub(super) fn read(text: &str) -> Result<Loaded, LoadError> {
 
     let causality = Some(Causality { moments: clients.moments, sorted });
     Ok(Loaded { cut, causality, ..Loaded::new(clients.history, Format::Tracing) })
+}
+
+/// Removes the invocations with which servers repeat those of clients.
+fn remove_echoes(entries: &mut Vec<Entry>) {
+    let Ok(nodes) = Nodes::new(entries) else { return };
+    let mut client_calls = BTreeSet::new();
+    entries.retain(|entry| {
+        let action = parse_action(&entry.tag);
+        if matches!(action, None | Some(Action::Result)) {
+            return true;
+        }
+        let call = (action, entry.text("Key"), entry.text("Value"));
+        if nodes.of(entry).server().is_some() {
+            return !client_calls.contains(&call);
+        }
+        client_calls.insert(call);
+        true
+    });
 }
 
 /// Maps a tag to a client action.
@@ -86,22 +105,35 @@ fn parse_action(tag: &str) -> Option<Action> {
     }
 }
 
-/// What an invocation and its result have in common.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+/// What an invocation and its result have in common, in addition to their tracer.
 struct OperationKey {
-    tracer: String,
-    /// The `OpId`, or the trace if there is none.
-    id: String,
+    client_id: Option<String>,
+    op_id: Option<String>,
+    trace: String,
 }
 
 impl OperationKey {
     fn of(entry: &Entry) -> OperationKey {
-        let id = entry.text("OpId").unwrap_or_else(|| entry.trace.clone());
-        OperationKey { tracer: entry.moment.tracer.clone(), id }
+        OperationKey {
+            client_id: entry.text("ClientId"),
+            op_id: entry.text("OpId"),
+            trace: entry.trace.clone(),
+        }
+    }
+
+    /// Compares the fields that both have. The trace takes the place of a missing `OpId`.
+    fn matches(&self, other: &OperationKey) -> bool {
+        let clients = self.client_id.as_ref().zip(other.client_id.as_ref());
+        let is_same_operation = match (&self.op_id, &other.op_id) {
+            (Some(own), Some(other)) => own == other,
+            _ => self.trace == other.trace,
+        };
+        is_same_operation && clients.is_none_or(|(own, other)| own == other)
     }
 }
 
 struct PendingOperation {
+    key: OperationKey,
     action: Action,
     client: u64,
     number: u64,
@@ -114,7 +146,8 @@ struct Clients {
     /// The clocks of the history's events, by line.
     moments: BTreeMap<u64, Moment>,
     client_numbers: BTreeMap<String, u64>,
-    pending: BTreeMap<OperationKey, PendingOperation>,
+    /// The operations without a result, by tracer.
+    pending: BTreeMap<String, Vec<PendingOperation>>,
     /// The number of operations so far.
     count: u64,
 }
@@ -141,22 +174,43 @@ impl Clients {
         let next_client = self.client_numbers.len() as u64 + 1;
         let client = *self.client_numbers.entry(entry.moment.tracer.clone()).or_insert(next_client);
         self.count += 1;
-        let operation = PendingOperation { action, client, number: self.count };
-        let previous = self.pending.insert(OperationKey::of(&entry), operation);
-        if previous.is_some() {
+        let key = OperationKey::of(&entry);
+        let pending = self.pending.entry(entry.moment.tracer.clone()).or_default();
+        if pending.iter().any(|other| other.key.op_id == key.op_id && other.key.matches(&key)) {
             let problem =
                 "starts an operation with the same tracer and OpId as a pending operation";
             return Err(LoadError::new(entry.line, problem));
         }
+        pending.push(PendingOperation { key, action, client, number: self.count });
 
         self.moments.insert(entry.line, entry.moment);
         let result = self.history.invoke(client, self.count, &call, entry.line);
         result.map_err(|error| LoadError::from_history_error(entry.line, &error))
     }
 
+    /// Removes the operation that a result belongs to.
+    fn take_pending(&mut self, result: &Entry) -> Result<Option<PendingOperation>, LoadError> {
+        let Some(pending) = self.pending.get_mut(&result.moment.tracer) else { return Ok(None) };
+        let key = OperationKey::of(result);
+        let mut matches: Vec<usize> =
+            (0..pending.len()).filter(|index| pending[*index].key.matches(&key)).collect();
+        let has_same_id = |index: &usize| pending[*index].key.op_id == key.op_id;
+        if matches.iter().any(has_same_id) {
+            matches.retain(has_same_id);
+        }
+        match matches[..] {
+            [] => Ok(None),
+            [index] => Ok(Some(pending.remove(index))),
+            _ => Err(LoadError::new(
+                result.line,
+                "is a result that fits several operations; record its ClientId and OpId",
+            )),
+        }
+    }
+
     fn complete(&mut self, entry: Entry) -> Result<(), LoadError> {
         // Ignore a result without an invocation by the same tracer. It is a server's response.
-        let Some(operation) = self.pending.remove(&OperationKey::of(&entry)) else { return Ok(()) };
+        let Some(operation) = self.take_pending(&entry)? else { return Ok(()) };
         let outcome = if entry.is_error() {
             // The client received an error, so it is unknown what the servers did.
             KvOutcome::Unknown {}

@@ -2,17 +2,17 @@
 // moment, and the clients' operations. Strings from the trace are always inserted as text, never as markup.
 
 function showVerdict() {
-  const { overall, held, notChecked, obligations, unknown, broken: all } = data.verdict;
+  const { overall, held, notChecked, waived, obligations, unknown, broken: all } = data.verdict;
   const place = all.indexOf(broken);
   // "run" is not a rule: the trace itself says that the run failed.
   const failed = broken && broken.rule === "run";
   const badge = { fail: broken && (failed ? "✗ failed" : `✗ ${broken.rule} violated`), pass: "✓ passed", unknown: "? unknown" }[overall];
   byId("verdict").className = overall;
-  byId("verdict").textContent = badge;
+  byId("verdict").textContent = waived.length ? `${badge} (waived: ${waived.join(" ")})` : badge;
   const skipped = notChecked ? `${plural(notChecked, "rule")} could not be checked with these events. ` : "";
   const passed = `${plural(held, "rule")} held, ${plural(obligations, "obligation")} met. ${skipped}The other rules did not apply.`;
   const sentence = broken ? broken.sentence
-    : overall === "pass" ? (notChecked ? "No rule was violated." : "Every rule held.") : "No violation was found, but some rules could not be judged.";
+    : overall === "pass" ? (notChecked || waived.length ? "No rule was violated." : "Every rule held.") : "No violation was found, but some rules could not be judged.";
   const expected = broken ? (broken.expected ? `Expected: ${broken.expected}` : "")
     : overall === "pass" ? passed : `${unknown[0][0]}: ${unknown[0][1].replace(/\.$/, "")}.`;
   const rule = failed ? (isOwnProtocol ? "" : "No rule was violated before the failure.") : broken ? `${broken.rule}: ${broken.says}${broken.source && ` (${broken.source})`}` : "";
