@@ -2,7 +2,7 @@
 
 use crate::Verdicts;
 use crate::cli::checker::Checker;
-use crate::read::{ReadError, Reader};
+use crate::read::{Problem, ReadError, Reader};
 use tracecheck_schema::Header;
 
 /// Judges a complete in-memory trace in JSON Lines format.
@@ -17,6 +17,10 @@ pub fn judge_text(text: &str) -> Result<(Header, Verdicts), ReadError> {
         .waiving(&reader.headers[0].waived)
         .doubting(reader.order_doubt.take());
     while let Some(next) = reader.next_record() {
+        // Only `check` splits concatenated files into their processes.
+        if let Some(second) = reader.headers.get(1) {
+            return Err(ReadError { line: second.line, problem: Problem::SecondHeader });
+        }
         match next {
             Ok((line, record)) => checker.push(line, record),
             Err(error) if error.is_cut() => {

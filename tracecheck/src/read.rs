@@ -79,8 +79,8 @@ pub enum Problem {
     NotJson(String),
     /// The line is JSON, but not a header.
     #[error(
-        "is not a trace header ({0}), but every trace must start with one; check whether lines \
-         were removed"
+        "is not a trace header ({0}), but every trace must start with one; `tracecheck schema` \
+         describes its fields"
     )]
     NotAHeader(String),
     /// The line is JSON, but not a record.

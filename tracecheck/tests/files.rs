@@ -154,6 +154,7 @@ fn other_recorders_may_waive_rules() {
     let cli = Cli::new();
     cli.file("plain", &trace);
     cli.file("waiving", with_header_field(&trace, r#""waive":["E4"]"#));
+    cli.file("kit-header", text(&script.header, []));
     cli.file("kit", script.text());
     cli.file("waiving-kit", with_header_field(&script.text(), r#""waive":["E4"]"#));
     for (command, code, words) in [
@@ -165,6 +166,7 @@ fn other_recorders_may_waive_rules() {
         ("check --waive E44 plain", 2, "unknown rule `E44`"),
         ("check --waive T1 plain", 2, "cannot waive T1"),
         ("check --waive E4 kit", 2, "that raftlab recorded"),
+        ("check --merge waiving kit-header", 2, "that raftlab recorded"),
         ("check waiving-kit", 2, "that raftlab recorded"),
     ] {
         expect(cli.run(&Vec::from_iter(command.split(' '))), code, words);

@@ -183,7 +183,7 @@ fn read_header(line: &str) -> Result<Header, LineError> {
     }
 
     // Check the version first, because another version's header may have other fields.
-    let Version { schema } = serde_json::from_str(line).map_err(classify_error)?;
+    let Version { schema } = serde_json::from_str(line).map_err(|error| name_field(line, error))?;
     if schema != SCHEMA {
         return Err(LineError::OtherVersion(schema));
     }

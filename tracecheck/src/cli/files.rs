@@ -11,7 +11,7 @@ use super::source::Source;
 use crate::read::{Problem, ReadError, TRACING_KIT, describe_kill};
 use crate::schema::{Action, Header, Node, Record, Server, Stamp};
 use crate::sequence::Sequencer;
-use crate::{RuleInfo, is_from_real_cluster, other_formats};
+use crate::{RuleInfo, is_from_real_cluster, other_formats, waivers};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::BufRead;
 
@@ -129,10 +129,12 @@ impl Files {
         let is_real = sources.iter().filter_map(Source::peek).any(is_from_real_cluster);
         let headers = sources.iter().map(|it| (it.name.as_str(), it.header.header.clone()));
         let header = merge_headers(headers.collect(), is_real)?;
+        self.waived.extend(sources.iter().flat_map(|source| &source.header.waived));
 
         sources.sort_by_key(|source| source.peek().map(|record| record.at));
         for mut source in sources {
-            self.waived.extend(&source.header.waived);
+            waivers::check_allowed(&source.header.header, &self.waived)
+                .map_err(|error| (format!("{}: {error}", source.name), Status::Unreadable))?;
             let Some(first) = source.peek() else {
                 self.note_end(&mut source);
                 match self.error.take() {

@@ -2,7 +2,7 @@
 
 use crate::read::{HeaderLine, ReadError, Reader};
 use crate::schema::{Event, Node, Record};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::BufRead;
 
 /// A sequence of records, each with its line.
@@ -80,11 +80,9 @@ impl Source {
         let is_concatenated = self.reader.as_ref().is_some_and(|reader| reader.headers.len() > 1);
         let records = || self.ahead.iter().map(|(_, record)| record);
         let has_ended = records().any(|record| matches!(record.event, Event::RunEnd { .. }));
-        let first_node = self.peek().map(|record| record.at.node);
-        let has_several_nodes = records().any(|record| Some(record.at.node) != first_node);
-        let is_only_server =
-            self.header.header.servers.len() == 1 && self.peek().and_then(Record::server).is_some();
-        is_concatenated || (!has_ended && (has_several_nodes || is_only_server))
+        let servers = records().filter_map(Record::server).collect::<BTreeSet<_>>().len();
+        let is_cluster = servers > 1 || servers == self.header.header.servers.len();
+        is_concatenated || (is_cluster && !has_ended)
     }
 
     /// Moves the records that were read ahead into one source for each header and node.
