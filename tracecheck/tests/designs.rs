@@ -1,7 +1,7 @@
 //! Rafts that differ from the labs': correct designs pass, and the nearest bugs still fail.
 
 use crate::script::{Entry, INITIAL_STATE, Script, s};
-use tracecheck::schema::{Event, Index, Kind, Role, Says, State};
+use tracecheck::schema::{Action, Event, Index, Kind, Role, Says, State};
 use tracecheck::{Verdict, judge_text};
 
 const ENTRIES: [Entry; 3] = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
@@ -119,7 +119,12 @@ fn elections() {
         .step(2, |run| run.appended(1, 2, 2).write(2, FIRST).learn_commit(2, 2, FIRST).agree(2, 1, 2, 1)).end();
     let asked = |run: &mut Script| run.campaign(3, 2).send(3, Kind::VoteRequest, 2, 2).recv(2, 3).clone();
     let gives_up = Event::ProposalRejected { server_id: s(1), term: 1 };
+    // The old leader's commit falls between the two records of the new leader's restart.
+    let late_commit = Script::with_leader().write(1, FIRST).replicate(1, 2, 1, (0, 0), FIRST).election(2, 3, 2)
+        .restart(2, INITIAL_STATE).commit(1, 1, FIRST).restored(2, (2, Some(s(2))), (0, 0), FIRST).end();
     check(&[
+        ("a commit while the next leader restarts", "", stateless(late_commit)),
+        ("one Proposal has no state", "E11?", Script::with_leader().strip_state(Action::Proposal).end()),
         ("a bootstrapped leader", "", leads.clone()),
         ("a bootstrapped leader, without states", "", stateless(leads)),
         ("a leader by restart", "E4 DS3", appointed().reopens(1, 0, FIRST).term(1, 2).elected(1, 2).end()),
@@ -194,6 +199,10 @@ fn snapshots() {
         ("a snapshot that no server took", "L12", on_disks().take_snapshot(1, 2, 1, 2).transfer(3).end()),
         ("a snapshot of unapplied entries", "L10",
             Script::committed(&ENTRIES).apply(1, 1, 11).take_snapshot(1, 3, 1, 3).transfer(3).end()),
+        ("a snapshot is stored after a truncation", "",
+            Script::committed(FIRST).take_snapshot(1, 1, 1, 1).write(1, &ENTRIES[1..]).election(2, 3, 2)
+                .write(2, &[(2, 2, 22)]).copy(2, 1, 2, (1, 1), &[(2, 2, 22)]).snapshot(1, 1, 1, 1)
+                .installed(1, 1, 1, 1).end()),
         ("a slow service", "", late().apply(1, 2, 12).end()),
         ("an entry that is never applied", "L8", late().end()),
     ]);

@@ -3,6 +3,7 @@
 //! A leniency is also a place for a bug to hide, so each one has a trace just inside it and a trace
 //! just beyond it. Missing records are not a leniency: they make a verdict unknown.
 //! [`LENIENCIES`] lists the pairs that are among the rules' cases, and [`pairs`] has the others.
+//! Those that apply only to other recorders are in [`crate::designs`].
 
 mod pairs;
 

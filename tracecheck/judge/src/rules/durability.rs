@@ -169,7 +169,8 @@ impl Outgoing<'_> {
             // The snapshot may be about to replace a longer log that conflicts with it.
             let replica = self.replica.filter(|replica| replica.is_known())?;
             let durable_term = replica.durable().log.term_at(upto)?;
-            if durable_term == replica.written.log.term_at(upto)? {
+            let (written_index, written_term) = replica.written.log.snapshot;
+            if written_index != upto || written_term == durable_term {
                 return None;
             }
             format!("entry {upto} on its disk had term {durable_term}")
