@@ -57,7 +57,8 @@ impl Recording {
         let last_record = records.pop_if(|record| matches!(record.event, Event::RunEnd { .. }));
         let mut lines = group_by_line(records, story)?;
 
-        let mut judge = Judge::new(&header);
+        // A demo applies the same rules as the tests.
+        let mut judge = Judge::new(&header).without("E12");
         for id in ignored_rule.unwrap_or_default().split_whitespace() {
             judge = judge.without(id);
         }

@@ -211,8 +211,8 @@ fn soak_prints_its_report() {
   rules       95,997 obligations of 10 rules met: T1 16,003, S1 4,001,
               E1 19,983, E3 4,001, E11 8,001, DS1 8,001, DS2 4,001,
               DS7 16,003, DS8 12,002, DS9 4,001
-  not checked C1 C2 D1 DS3–DS6 E2 E4–E10 G1–G6 K1–K7 L1–L12 M1–M5 S2 S3
-              T2 T3
+  not checked C1 C2 D1 DS3–DS6 E2 E4–E10 E12 G1–G6 K1–K7 L1–L12 M1–M5 S2
+              S3 T2 T3
   build
   report";
     assert_eq!(masked_lines.collect::<Vec<_>>().join("\n"), expected);

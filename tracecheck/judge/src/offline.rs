@@ -154,8 +154,10 @@ impl Offline {
         verdicts.waived = self.waived;
         let findings = earliest_first(self.violations.findings, &verdicts, &cx.order);
 
-        // A rule violation is more informative than the scenario's failure message.
-        let is_explained = verdicts.failed().any(|violation| !is_design_rule(violation.rule.id));
+        // A rule violation is more informative than the scenario's failure message, if it can be
+        // what ended the test.
+        let ends_tests = |id: &str| !is_design_rule(id) && id != "E12";
+        let is_explained = verdicts.failed().any(|violation| ends_tests(violation.rule.id));
         if !is_explained && let Some(violation) = self.run_failure {
             verdicts.verdicts.insert(0, (&SCENARIO, Verdict::Fail(violation)));
         }
