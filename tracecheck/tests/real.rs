@@ -19,7 +19,7 @@ fn with_seed(mut script: Script, seed: u64) -> Script {
 }
 
 /// Returns the verdict on one rule for the files of several processes.
-fn verdict(script: &Script, rule: &str) -> Verdict {
+pub(crate) fn verdict(script: &Script, rule: &str) -> Verdict {
     let mut judge = Offline::merging(&script.header);
     for (line, record) in (2..).zip(&script.records) {
         judge.push(line, record.clone());

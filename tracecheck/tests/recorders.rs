@@ -6,14 +6,14 @@ use tracecheck::schema::{Action, Event, Kind, Node, Record, State};
 use tracecheck::{Offline, Overall, Verdict, Verdicts, judge_text};
 
 /// Returns the script as another recorder would have written it.
-fn foreign(script: &Script) -> Script {
+pub(crate) fn foreign(script: &Script) -> Script {
     let mut script = script.clone();
     script.header.kit = "my-recorder".to_owned();
     script
 }
 
 /// Replaces the events of these kinds by one that no rule reads.
-fn without(script: &Script, actions: &[Action]) -> Script {
+pub(crate) fn without(script: &Script, actions: &[Action]) -> Script {
     let mut script = script.clone();
     for record in script.records.iter_mut().filter(|it| actions.contains(&it.event.action())) {
         record.event = Event::Printed { by: record.at.node, line: String::new() };
@@ -21,7 +21,7 @@ fn without(script: &Script, actions: &[Action]) -> Script {
     script
 }
 
-fn stateless(script: &Script) -> Script {
+pub(crate) fn stateless(script: &Script) -> Script {
     let mut script = foreign(script);
     for record in &mut script.records {
         record.state = None;
@@ -34,7 +34,7 @@ fn declaring(script: &Script, events: &str) -> String {
     script.text().replacen('{', &format!("{{\"events\":{events},"), 1)
 }
 
-fn judge(text: &str) -> Verdicts {
+pub(crate) fn judge(text: &str) -> Verdicts {
     judge_text(text).expect("the script is a valid trace").1
 }
 
@@ -131,6 +131,11 @@ fn requests_are_judged_by_their_order_alone() {
     let op = op(1, 1);
     let violations = |events: &[(u8, Event)], has_cause: bool| {
         let mut script = foreign(&Script::started(3));
+        // Another operation shows that this recorder writes causes.
+        let other = crate::script::op(2, 1);
+        script.emit(s(3), Event::PutRecvd { op: other });
+        let sent = script.emit(s(3), Event::PutFwd { op: other, to: s(2) }).last().at;
+        script.push(s(2), Event::PutFwdRecvd { op: other, from: s(3) }, None, Some(sent));
         for (server, event) in events {
             let previous = script.last().at;
             script.push(s(*server), event.clone(), None, has_cause.then_some(previous));

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use tracecheck::schema::{Action, Durability, Event, Header, Line, Record, read_line};
+use tracecheck::schema::{Action, Event, Header, Line, Record, read_line};
 
 /// A trace in memory.
 #[derive(Clone)]
@@ -164,11 +164,7 @@ impl Run {
         if level == 0 {
             run = run.without_field(Field::State);
         }
-        // Only a restart can show that a write was not durable at once.
-        let has_restart = run.records.iter().any(|record| record.at.inc > 1);
-        if !recorded.contains(&Action::Durable) && !has_restart {
-            run.header.durability = Durability::Assumed;
-        }
+
         Run { name: format!("at level {level}"), ..run }
     }
 
@@ -183,6 +179,8 @@ impl Run {
         }
         runs.extend(Field::ALL.map(|field| self.without_field(field)));
         runs.extend((0..LEVELS.len()).map(|level| self.at_level(level)));
+        runs.retain(|run| run.records != self.records);
+        runs.dedup_by(|run, previous| run.records == previous.records);
         runs
     }
 }

@@ -23,7 +23,9 @@ mod server;
 pub mod shards;
 
 pub use clients::op_of;
-pub(crate) use clients::{Clients, ExecutedEntry, LastOperation, RecordedResponse, is_client};
+pub(crate) use clients::{
+    Clients, ExecutedEntry, LastOperation, RecordedResponse, is_client, restores_older_log,
+};
 pub(crate) use commits::Commit;
 pub(crate) use disk::{Image, OldDisk, TermAndVote, Write, WriteOrder, splits};
 pub(crate) use links::{Inbox, MAX_SENT_PER_LINK, Request, RequestLookup};

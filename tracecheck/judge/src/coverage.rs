@@ -4,6 +4,7 @@
 //! recorder may omit a kind of event or an optional field altogether.
 
 use crate::needs::{Detail, LOGS, Need, Occasion, SYNCS};
+use crate::quorum::ServerSet;
 use crate::survey::Survey;
 use tracecheck_schema::{Action, Record};
 
@@ -57,8 +58,12 @@ impl Coverage {
 
     /// Creates the coverage of another recorder, whose header may list the events that it writes.
     /// Without such a list, it is expected to write the design's events.
-    pub(crate) fn new(declared: Option<&[Action]>, has_real_disks: bool) -> Coverage {
-        let mut survey = Box::<Survey>::default();
+    pub(crate) fn new(
+        declared: Option<&[Action]>,
+        has_real_disks: bool,
+        scripted: ServerSet,
+    ) -> Coverage {
+        let mut survey = Box::new(Survey::new(scripted));
         survey.note_if(has_real_disks, Occasion::RealDisks);
         Coverage {
             actions: bits(declared.unwrap_or(Action::DESIGN)),
@@ -110,7 +115,7 @@ impl Coverage {
         self.shows_logs
     }
 
-    /// Whether the trace meets a need. For another recorder, this is too slow for every record.
+    /// Whether the trace meets a need. It is not cached.
     pub(crate) fn meets(&self, need: Need) -> bool {
         self.is_kit || self.missing(&[need], &[], Extent::Part).is_empty()
     }

@@ -8,7 +8,7 @@
 use crate::context::Context;
 use crate::coverage::{Coverage, Extent};
 use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
-use crate::rules::{UnknownRule, design, rules};
+use crate::rules::{UnknownRule, design, handling, rules};
 use crate::verdict::{NotChecked, Verdict, Verdicts, Violation};
 use crate::wording::pluralize;
 use raftlab_types::sorted::SortedMap;
@@ -138,7 +138,7 @@ impl Judge {
         if !required.contains(&"K3")
             && let Some(active) = self.active.iter_mut().find(|active| active.info.id == "K3")
         {
-            active.rule = crate::rules::handling::results_only();
+            active.rule = handling::results_only();
         }
         for id in ["K1", "K2"] {
             if !required.contains(&id) {
@@ -157,7 +157,9 @@ impl Judge {
 
     /// Creates the coverage of another recorder, before any of its records are known.
     pub(crate) fn empty_coverage(&self, declared: Option<&[Action]>) -> Coverage {
-        Coverage::new(declared, self.cx.real_disks)
+        let servers = self.cx.all_servers.iter().copied();
+        let scripted = servers.filter(|server| !self.cx.is_judged(*server)).collect();
+        Coverage::new(declared, self.cx.real_disks, scripted)
     }
 
     /// Keeps only the rules that can be checked with these events. Must precede the first record.
@@ -171,8 +173,7 @@ impl Judge {
                 self.not_checked.push(NotChecked { rule: active.info, missing });
                 continue;
             }
-            let shows_requests = coverage.has(Action::KvSend) && coverage.has(Action::KvRecv);
-            if active.info.id == "K3" && !shows_requests {
+            if active.info.id == "K3" && !coverage.meets(handling::MESSAGES) {
                 active.rule = design::requests::order_only();
             }
             self.active.push(active);

@@ -73,6 +73,8 @@ pub(crate) enum Occasion {
     Any(&'static [Action]),
     /// The header says that a crash can lose writes.
     RealDisks,
+    /// The test plays a server, which records little but its messages.
+    Scripted,
     /// The order of the lines need not be the order in which things happened.
     Unordered,
     /// A server receives a message from another.
@@ -84,16 +86,23 @@ pub(crate) enum Occasion {
     RestoredTerm,
     /// A server may have started with entries on its disk.
     RestoredLog,
-    /// A server has a snapshot.
+    /// A server may have stored a snapshot during the run.
     Snapshot,
     /// A server may have installed a snapshot.
     Install,
+    /// A server stores a snapshot that it did not just receive.
+    OwnSnapshot,
+    /// A server forwards a get.
+    ForwardedGet,
+    /// An entry other than a no-op is committed.
+    Operation,
+    /// The servers run Raft, and not only a service.
+    Raft,
     /// A ShardState is about an entry whose execution is not recorded.
     UnexplainedShardState,
 }
 
 const MEMBERSHIP_CHANGE: Occasion = Occasion::Any(&[Action::ConfigEntry, Action::ConfigChange]);
-pub(crate) const COMMIT: Occasion = Occasion::Any(&[Action::CoordCommit, Action::ServerCommit]);
 
 /// Each server's state, from its start.
 pub(crate) const STATES: Need = All(&[Events(&[Action::ServerStart]), Shows(Detail::State)]);
@@ -118,27 +127,40 @@ pub(crate) const SYNCS: Need =
 /// What a server had on its disk when it crashed.
 pub(crate) const DISKS: Need = If(Occasion::RealDisks, &[If(Occasion::Restart, &[SYNCS])]);
 
+/// Which entries a scripted server has, which only its replies show.
+pub(crate) const SCRIPTED_LOGS: Need =
+    If(Occasion::Scripted, &[REQUESTS, Shows(Detail::MatchIndex)]);
+
 /// The entries with which a server starts.
-pub(crate) const RESTORES: Need = If(Occasion::RestoredLog, &[Events(&[Action::Restored])]);
+const RESTORES: Need = If(Occasion::RestoredLog, &[Events(&[Action::Restored])]);
 
 /// The snapshots that a server passes to its service.
 pub(crate) const INSTALLS: Need = If(Occasion::Install, &[Events(&[Action::SnapshotInstalled])]);
 
 /// The snapshots that a server stores.
-pub(crate) const STORED_SNAPSHOTS: Need =
-    If(Occasion::Snapshot, &[Events(&[Action::SnapshotWrite])]);
+const STORED_SNAPSHOTS: Need = If(Occasion::Snapshot, &[Events(&[Action::SnapshotWrite])]);
 
 /// Everything that adds to a server's log. Its own snapshots add nothing.
-pub(crate) const LOGS: Need =
-    All(&[Events(&[Action::LogWrite]), RESTORES, If(Occasion::Install, &[STORED_SNAPSHOTS])]);
+pub(crate) const LOGS: Need = All(&[
+    Events(&[Action::LogWrite]),
+    RESTORES,
+    If(Occasion::Install, &[Events(&[Action::SnapshotWrite])]),
+]);
 
 /// Like [`LOGS`], for a rule that also asks which entries a sync has covered.
 pub(crate) const STORED_LOGS: Need =
     All(&[LOGS, If(Occasion::Any(&[Action::Durable]), &[STORED_SNAPSHOTS])]);
 
 /// The configurations in the logs. Which one applies depends on where a step begins.
-pub(crate) const CONFIGURATIONS: Need =
-    All(&[Events(&[Action::ConfigEntry]), LOGS, STORED_SNAPSHOTS, ARRIVALS, Shows(Detail::State)]);
+pub(crate) const CONFIGURATIONS: Need = All(&[
+    Events(&[Action::ConfigEntry]),
+    LOGS,
+    STORED_SNAPSHOTS,
+    ARRIVALS,
+    Shows(Detail::State),
+    // A snapshot has the last configuration that was committed.
+    If(Occasion::Snapshot, &[Events(&[Action::CoordCommit])]),
+]);
 
 /// Who the voters are. The header says so, unless they change.
 pub(crate) const VOTERS: Need = If(MEMBERSHIP_CHANGE, &[CONFIGURATIONS]);

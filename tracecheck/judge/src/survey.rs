@@ -7,7 +7,7 @@ use crate::needs::{Detail, Occasion};
 use crate::quorum::ServerSet;
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::FxHashSet;
-use tracecheck_schema::{Action, Event, Index, Kind, Node, Record, Server, Trace};
+use tracecheck_schema::{Action, Event, Index, Kind, KvKind, Node, Op, Record, Server, Trace};
 
 /// A set of the variants of an enum, by their discriminants.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,17 +34,34 @@ pub(crate) struct Survey {
     sent: Bits,
     received: Bits,
     has_granted_vote: bool,
+    has_commit_index: bool,
     last_time_ns: u64,
     /// The servers that first started with entries, and have not written them since.
     preloaded: ServerSet,
-    /// The servers whose last message or timeout was a reply to a pre-vote.
-    counting_pre_votes: ServerSet,
+    scripted: ServerSet,
+    /// The last message that each server has received since its election timeout.
+    last_message: SortedMap<Server, Option<Kind>>,
+    /// Whether a server that is not scripted has answered a request for pre-votes.
+    has_pre_vote_reply: bool,
+    gets: FxHashSet<Op>,
+    forwarded: FxHashSet<Op>,
+    /// The index of the snapshot with which each server first started.
+    initial_snapshots: SortedMap<Server, Index>,
+    has_installed: bool,
     taken_snapshots: FxHashSet<(Server, Index)>,
     written_snapshots: FxHashSet<(Server, Index)>,
     last_executed: SortedMap<Server, Index>,
 }
 
 impl Survey {
+    pub(crate) fn new(scripted: ServerSet) -> Survey {
+        Survey { scripted, ..Survey::default() }
+    }
+
+    fn is_handling(&self, server: Server, kind: Kind) -> bool {
+        self.last_message.get(&server) == Some(&Some(kind))
+    }
+
     /// Adds the next record of the file.
     pub(crate) fn add(&mut self, record: &Record) {
         self.actions.insert_if(true, record.event.action() as u32);
@@ -74,12 +91,17 @@ impl Survey {
         if let Some(state) = &record.state {
             self.show_if(record.event.action().trace() != Trace::Utrace, Detail::State);
             self.show_if(state.voted_for.is_some(), Detail::VotedFor);
+            self.has_commit_index |= state.commit_index > 0;
         }
         match record.event {
             Event::Send { kind, votes_for, match_index, says, .. } => {
                 self.show_if(kind == Kind::VoteReply && votes_for.is_some(), Detail::VotesFor);
-                self.show_if(match_index.is_some(), Detail::MatchIndex);
-                self.show_if(says.is_some(), Detail::Says);
+                self.show_if(
+                    kind == Kind::AppendReply && match_index.is_some(),
+                    Detail::MatchIndex,
+                );
+                let names_snapshot = kind == Kind::InstallReply && match_index.is_some();
+                self.show_if(says.is_some() || names_snapshot, Detail::Says);
             }
             Event::VoteReject { reason, .. } | Event::PreVoteReject { reason, .. } => {
                 self.show_if(reason.is_some(), Detail::Reason);
@@ -111,17 +133,24 @@ impl Survey {
     fn add_message(&mut self, server: Server, event: &Event) {
         match *event {
             Event::Send { kind, .. } => self.sent.insert_if(true, kind as u32),
-            Event::Recv { kind, .. } => {
+            Event::Recv { kind, from, .. } => {
                 self.received.insert_if(true, kind as u32);
-                if kind == Kind::PreVoteReply {
-                    self.counting_pre_votes.insert(server);
-                } else {
-                    self.counting_pre_votes.remove(server);
-                }
+                self.last_message.insert(server, Some(kind));
+                self.has_pre_vote_reply |=
+                    kind == Kind::PreVoteReply && !self.scripted.contains(from);
             }
-            Event::CoordFail { .. } => self.counting_pre_votes.remove(server),
-            Event::Proposal { .. } => {
-                self.note_if(self.counting_pre_votes.contains(server), Occasion::PreVote);
+            Event::CoordFail { .. } => {
+                self.last_message.insert(server, None);
+            }
+            Event::Proposal { .. } if self.has_pre_vote_reply => {
+                self.note_if(self.is_handling(server, Kind::PreVoteReply), Occasion::PreVote);
+            }
+            Event::GetRecvd { op } => {
+                self.gets.insert(op);
+            }
+            Event::KvRecv { kind: KvKind::Forward, op, .. }
+            | Event::KvSend { kind: KvKind::Forward, op, .. } => {
+                self.forwarded.insert(op);
             }
             Event::VoteConfirm { candidate_server_id, .. } => {
                 self.has_granted_vote |= candidate_server_id != server;
@@ -137,6 +166,7 @@ impl Survey {
         let has_restarted = record.at.inc > 1;
         self.note_if(has_restarted, Occasion::Restart);
 
+        let initial_snapshot = self.initial_snapshots.get(&server).copied().unwrap_or(0);
         let may_have_entries = record.state.map_or(has_restarted, |state| state.last_index > 0);
         match record.event {
             Event::ServerStart { .. } if has_restarted => {
@@ -145,13 +175,30 @@ impl Survey {
                 self.note_if(may_have_entries, Occasion::RestoredLog);
             }
             Event::ServerStart { .. } if may_have_entries => self.preloaded.insert(server),
+            Event::CoordCommit { operation, .. } | Event::ServerCommit { operation, .. } => {
+                self.note_if(operation != 0, Occasion::Operation)
+            }
             Event::LogWrite { from: 1, .. } => self.preloaded.remove(server),
-            Event::Durable { snap_index, .. } => self.note_if(snap_index > 0, Occasion::Snapshot),
+            Event::Restored { snap_index, .. } if !has_restarted => {
+                self.initial_snapshots.insert(server, snap_index);
+            }
+            Event::Durable { snap_index: index, .. }
+            | Event::Restored { snap_index: index, .. }
+            | Event::LogCompact { upto: index } => {
+                self.note_if(index > initial_snapshot, Occasion::Snapshot)
+            }
+            Event::SnapshotInstalled { index, .. } => {
+                self.has_installed |= index > initial_snapshot
+            }
             Event::SnapshotTaken { index, .. } => {
                 self.taken_snapshots.insert((server, index));
             }
             Event::SnapshotWrite { index, .. } => {
                 self.written_snapshots.insert((server, index));
+                self.note_if(
+                    !self.is_handling(server, Kind::InstallRequest),
+                    Occasion::OwnSnapshot,
+                );
             }
             Event::Executed { index, .. } | Event::ShardCommand { index, .. } => {
                 self.last_executed.insert(server, index);
@@ -164,8 +211,7 @@ impl Survey {
         }
     }
 
-    #[inline]
-    pub(crate) fn contains(&self, action: Action) -> bool {
+    fn contains(&self, action: Action) -> bool {
         self.actions.contains(action as u32)
     }
 
@@ -187,14 +233,16 @@ impl Survey {
             }
             Detail::Causes => self.shows(Occasion::Delivery),
             Detail::ForwardCauses => {
-                self.shows(Occasion::Delivery)
-                    && self.contains_any(&[Action::PutFwdRecvd, Action::GetFwdRecvd])
+                !self.forwarded.is_empty()
+                    || self.contains_any(&[Action::PutFwdRecvd, Action::GetFwdRecvd])
             }
             Detail::ReportCauses => self.contains(Action::SystemReady),
             Detail::ReadCauses => self.contains(Action::ReadPoint),
             Detail::VotesFor => self.has_granted_vote && was_sent(Kind::VoteReply),
             Detail::MatchIndex => {
-                self.contains(Action::AppendConfirm) && was_sent(Kind::AppendReply)
+                let may_accept =
+                    self.contains(Action::AppendConfirm) || self.shows(Occasion::Scripted);
+                may_accept && was_sent(Kind::AppendReply)
             }
             Detail::Reason => self.contains_any(&[Action::VoteReject, Action::PreVoteReject]),
         }
@@ -209,6 +257,8 @@ impl Survey {
         }
         match occasion {
             Occasion::Any(actions) => self.contains_any(actions),
+            Occasion::Scripted => self.scripted != ServerSet::default(),
+            Occasion::ForwardedGet => !self.gets.is_disjoint(&self.forwarded),
             Occasion::Unordered => self.last_time_ns == 0,
             Occasion::Delivery => {
                 self.has_granted_vote
@@ -219,9 +269,15 @@ impl Survey {
                 let hides_starts = self.shows(Occasion::Restart) && !self.contains(A::ServerStart);
                 hides_starts || self.preloaded != ServerSet::default()
             }
-            Occasion::Snapshot => {
-                self.contains_any(&[A::SnapshotTaken, A::SnapshotWrite, A::LogCompact])
-                    || self.shows_transfer()
+            Occasion::Snapshot => self.contains(A::SnapshotWrite) || self.shows_transfer(),
+            // Without commits, any entry may have been committed.
+            Occasion::Operation => !self.contains(A::CoordCommit) && self.has_commit_index,
+            Occasion::Raft => {
+                let is_rafts = |it: A| {
+                    matches!(it.trace(), Trace::Etrace | Trace::Ltrace) && it != A::StateSaved
+                };
+                self.contains(A::Recv)
+                    || A::ALL.iter().any(|it| is_rafts(*it) && self.contains(*it))
             }
             Occasion::Install => self.may_have_installed(),
             _ => false,
@@ -230,7 +286,7 @@ impl Survey {
 
     /// Whether a snapshot, or a part of one, has reached a server.
     fn shows_transfer(&self) -> bool {
-        self.contains(Action::SnapshotInstalled)
+        self.has_installed
             || self.received.contains(Kind::InstallRequest as u32)
             || self.sent.contains(Kind::InstallReply as u32)
     }
@@ -243,7 +299,7 @@ impl Survey {
         } else if self.contains_any(&[Action::Recv, Action::Send]) {
             self.shows_transfer()
         } else {
-            self.shows(Occasion::Snapshot)
+            self.shows(Occasion::Snapshot) || self.contains(Action::SnapshotTaken)
         }
     }
 }

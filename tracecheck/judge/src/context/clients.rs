@@ -49,6 +49,8 @@ pub(crate) struct Clients {
     /// The keys that a real server has changed for requests without a traced operation. Their
     /// values cannot be predicted from the trace.
     opaque_keys: FxHashSet<String>,
+    /// The highest index of `entries`.
+    pub(crate) last_executed: Index,
 }
 
 impl Clients {
@@ -92,6 +94,7 @@ impl Clients {
         let entry = ExecutedEntry { index, operation };
         if !entries.contains(&entry) {
             entries.push(entry);
+            self.last_executed = self.last_executed.max(index);
         }
     }
 
@@ -118,6 +121,13 @@ impl Clients {
 /// Whether the node is the client that owns the operation.
 pub(crate) fn is_client(node: Node, op: Op) -> bool {
     node == Node::Client(op.client_id)
+}
+
+/// Whether a server begins the trace with entries on its disk, of which the trace shows neither the
+/// operations nor the commits.
+pub(crate) fn restores_older_log(record: &Record) -> bool {
+    let Event::Restored { snap_index, entries, .. } = &record.event else { return false };
+    record.at.inc == 1 && (*snap_index > 0 || !entries.is_empty())
 }
 
 /// Returns the operation that a client or service event refers to.

@@ -6,12 +6,21 @@
 //! *Coordinator* is the service's word for Raft's leader.
 
 use super::reads::{Reads, Unmet, UnsafeRead};
-use crate::context::{Context, ExecutedEntry, RecordedResponse};
-use crate::needs::Need::Events;
-use crate::needs::{INSTALLS, LOGS, REQUESTS, STATES, VOTERS};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::context::{Context, ExecutedEntry, NO_OP, RecordedResponse, restores_older_log};
+use crate::needs::Need::{All, Events, If, InPart, Shows};
+use crate::needs::{Detail, INSTALLS, Need, Occasion, REQUESTS, STATES, VOTERS};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Action, Event, KvOutcome, Node, Op, Record, Server, Stamp};
+
+/// What shows whether a get that is not in the log was safe.
+const READS: Need = All(&[
+    Events(&[Action::Invoke, Action::ReadPoint]),
+    Shows(Detail::RequestCauses),
+    If(Occasion::Operation, &[Events(&[Action::Apply, Action::Executed])]),
+    INSTALLS,
+    If(Occasion::Snapshot, &[If(Occasion::Restart, &[Events(&[Action::SnapshotInstalled])])]),
+]);
 
 pub(crate) const K4: RuleInfo = RuleInfo {
     id: "K4",
@@ -42,7 +51,7 @@ error as success.",
         Action::PutResult,
         Action::GetResult,
     ]),
-    needs: &[Events(&[Action::Invoke, Action::Executed, Action::Apply, Action::ReadPoint, Action::CoordCommit]), REQUESTS, STATES, LOGS, VOTERS, INSTALLS],
+    needs: &[Events(&[Action::CoordCommit]), REQUESTS, STATES, VOTERS, Shows(Detail::ForwardCauses), If(Occasion::Any(&[Action::PutResult]), &[Events(&[Action::Executed])]), InPart(&[If(Occasion::Any(&[Action::GetResult]), &[READS]), Events(&[Action::ReadPoint]), Shows(Detail::ReadCauses)])],
     make: || Box::new(SafeResponses::default()),
 };
 
@@ -57,6 +66,8 @@ struct SafeResponses {
     /// Whether any disk already held a log when this trace started. The trace does not show which
     /// of its entries were committed.
     has_preexisting_logs: bool,
+    /// The responses to writes that may be in an entry which no server had executed yet.
+    early_responses: Vec<(Server, Op, RecordedResponse)>,
 }
 
 /// A response to a put or a get.
@@ -100,6 +111,22 @@ impl Response<'_> {
                 commit.operation == entry.operation && cx.order.happens_before(commit.at, self.at)
             })
         })
+    }
+
+    /// Whether the server knew of a committed entry whose operation no execution has revealed.
+    fn may_be_committed(&self, cx: &Context) -> bool {
+        let unexecuted = cx.clients.last_executed.saturating_add(1)..u64::MAX;
+        let mut commits = unexecuted.map_while(|index| cx.commits.at(index).next());
+        commits.any(|commit| {
+            commit.operation != NO_OP
+                && cx.commits.committed_before(commit.index, self.at, &cx.order)
+        })
+    }
+
+    /// Whether only a later execution can show if the write was committed. The labs' services
+    /// always execute a write before they respond.
+    fn is_undecided(&self, cx: &Context) -> bool {
+        !cx.coverage.is_kit && cx.clients.entries(self.op).is_empty() && self.may_be_committed(cx)
     }
 
     /// Builds the failure. `reason` completes the sentence, and `witness` is an earlier witness.
@@ -212,9 +239,7 @@ impl Rule for SafeResponses {
                 return;
             }
             Event::Restored { .. } => {
-                // A server that restores a disk in its first incarnation had a log before the
-                // trace.
-                self.has_preexisting_logs |= at.inc == 1;
+                self.has_preexisting_logs |= restores_older_log(record);
                 return;
             }
             _ => return self.reads.observe(cx, server, record, tally),
@@ -231,13 +256,33 @@ impl Rule for SafeResponses {
             // Trust a scripted server's response.
             self.allow_relaying(&response);
         } else if let Event::PutResult { .. } = record.event {
-            self.judge_put(cx, &response, tally);
+            if response.is_undecided(cx) {
+                let recorded = RecordedResponse { at, outcome: outcome.clone() };
+                self.early_responses.push((server, op, recorded));
+            } else {
+                self.judge_put(cx, &response, tally);
+            }
+        } else if !cx.coverage.meets(READS) {
+            if response.is_committed(cx) {
+                tally.met();
+            }
         } else if let Some(invocation) = cx.clients.invocation(op) {
             self.judge_get(cx, &response, invocation.at, tally);
         } else if let Some(&arrival) = self.arrivals.get(&(server, op)) {
             self.judge_get(cx, &response, arrival, tally);
         } else {
             tally.unknown(|| format!("the trace does not show when {op} was invoked"));
+        }
+    }
+
+    fn finish(&mut self, cx: &Context, _: End, tally: &mut Tally) {
+        for &(server, op, RecordedResponse { at, ref outcome }) in &self.early_responses {
+            let response = Response { server, at, op, outcome };
+            if response.is_undecided(cx) {
+                tally.unknown(|| format!("no Executed shows whether {op} is in a committed entry"));
+            } else {
+                self.judge_put(cx, &response, tally);
+            }
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use super::members::format_servers;
 use crate::context::Context;
-use crate::needs::Need::Events;
+use crate::needs::Need::{Events, InPart};
 use crate::needs::{CONFIGURATIONS, STATES};
 use crate::quorum::Configuration;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
@@ -25,7 +25,12 @@ Common bugs: answering when the joint configuration is committed, or when the fi
 appended; reporting success after losing leadership, or after giving up on a new server.",
     example: include_str!("examples/M5.jsonl"),
     wants: Wants::Only(&[Action::Logged]),
-    needs: &[Events(&[Action::CoordCommit]), CONFIGURATIONS, STATES],
+    needs: &[
+        Events(&[Action::CoordCommit]),
+        CONFIGURATIONS,
+        STATES,
+        InPart(&[Events(&[Action::Logged])]),
+    ],
     make: || Box::new(CommittedChanges),
 };
 

@@ -1,7 +1,8 @@
 //! How a client starts and stops (K1, K2).
 
 use crate::context::Context;
-use crate::needs::Need::Events;
+use crate::needs::Need::{Events, If, InPart};
+use crate::needs::Occasion;
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, KvKind, Node, Record, Stamp};
@@ -43,7 +44,7 @@ Common bugs: recording KvslibStart with the first operation, after its request h
 server.",
     example: include_str!("examples/K1.jsonl"),
     wants: CLIENT_EVENTS,
-    needs: &[Events(&[Action::KvslibStart])],
+    needs: &[Events(&[Action::KvslibStart]), InPart(&[If(Occasion::Any(&[Action::KvslibStart, Action::KvslibStop]), &[Events(&[Action::Invoke, Action::KvSend])])])],
     make: || Box::new(ClientStarts::default()),
 };
 
@@ -121,7 +122,7 @@ Common bugs: a background retry that outlives its operation; returning from stop
 is still running; not recording KvslibStop if the client was never used.",
     example: include_str!("examples/K2.jsonl"),
     wants: CLIENT_EVENTS,
-    needs: &[Events(&[Action::KvslibStop])],
+    needs: &[Events(&[Action::KvslibStop]), InPart(&[If(Occasion::Any(&[Action::KvslibStart, Action::KvslibStop]), &[Events(&[Action::Invoke, Action::KvSend])])])],
     make: || Box::new(ClientStops::default()),
 };
 

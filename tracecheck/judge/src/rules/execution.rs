@@ -7,11 +7,11 @@
 
 use super::replay::{Entry, ExpectedOutcome, Reexecution, Replay};
 use crate::context::{Context, PerServer};
-use crate::needs::Need::Events;
-use crate::needs::{INSTALLS, LOGS};
+use crate::needs::Need::{Events, If, InPart};
+use crate::needs::{CAUSES, Occasion, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, ellipsize};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use tracecheck_schema::{
     Action, Event, Index, KvCall, KvOutcome, Op, Record, Server, Stamp, state_digest,
@@ -42,7 +42,7 @@ recomputing the result for a duplicate; a state machine that uses the clock or r
         Action::StateSaved,
         Action::StateRestored,
     ]),
-    needs: &[Events(&[Action::Invoke, Action::Executed, Action::Apply]), LOGS, INSTALLS],
+    needs: &[Events(&[Action::Executed]), If(Occasion::Raft, &[Events(&[Action::Apply, Action::CoordCommit])]), If(Occasion::Install, &[Events(&[Action::StateRestored])]), CAUSES, InPart(&[STATES, Events(&[Action::Invoke, Action::StoreExecuted, Action::StateSaved, Action::StateRestored])])],
     make: || Box::new(Executions::default()),
 };
 
@@ -62,6 +62,9 @@ struct Executions {
     replay: Replay,
     /// Whether any service has executed anything.
     has_service: bool,
+    /// The keys of overtaken writes that were answered with success. Outside the labs, a service
+    /// may give that answer without executing the write, so only K6 judges these keys.
+    ambiguous_keys: BTreeSet<String>,
 }
 
 /// The progress of the service in one incarnation.
@@ -377,10 +380,31 @@ fn find_suspect(replay: &Replay, op: Op, indexes: Range<Index>) -> Option<(Stamp
 }
 
 impl Executions {
+    /// Whether the replay has the value of this key.
+    fn knows_value(&self, cx: &Context, key: &str) -> bool {
+        !cx.clients.is_opaque(key) && !self.ambiguous_keys.contains(key)
+    }
+
+    /// Passes over the applied entries before `index` that no service has executed. If the
+    /// recorder does not mark entries that belong to no client, they may be such entries.
+    fn skip_other_entries(&mut self, cx: &Context, server: Server, index: Index) {
+        let pending = &mut self.servers.get_mut(server).pending;
+        while let Some(next) = pending.front()
+            && next.index < index
+            && self.replay.entry(next.index).is_none()
+        {
+            self.replay.skip(cx, next.index);
+            pending.pop_front();
+        }
+    }
+
     /// Judges an Executed record: its place in the order, its operation and its result.
     fn judge_execution(&mut self, cx: &Context, execution: &Execution<'_>, tally: &mut Tally) {
         let Execution { server, at, index, operation, op, call, outcome, .. } = *execution;
         self.has_service = true;
+        if !cx.coverage.has(Action::StoreExecuted) {
+            self.skip_other_entries(cx, server, index);
+        }
 
         let progress = self.servers.get_mut(server);
         let last_executed = std::mem::replace(&mut progress.last_executed, index);
@@ -400,6 +424,13 @@ impl Executions {
                     format!("the trace does not show what was executed before entry {index}")
                 });
             }
+            if !cx.coverage.is_kit
+                && !call.is_get()
+                && outcome.is_ok()
+                && self.replay.is_overtaken(op)
+            {
+                self.ambiguous_keys.insert(call.key().to_owned());
+            }
             self.replay.replay_entry(index, operation, op, call, outcome.is_ok(), at);
         }
 
@@ -407,7 +438,7 @@ impl Executions {
         let mut note = "executed";
         if let Some(entry) = self.replay.entry(index) {
             failure = failure.or_else(|| execution.check_same_operation(entry));
-            if !cx.clients.is_opaque(call.key()) {
+            if self.knows_value(cx, call.key()) {
                 failure = failure.or_else(|| execution.check_result(entry, &self.replay));
                 if entry.op == op && entry.first_index != index && !call.is_get() {
                     note = "the repeat";
@@ -434,7 +465,7 @@ impl Executions {
 
         // Skip the get if there is nothing to compare against, or if its value is plausible.
         if !self.has_service
-            || cx.clients.is_opaque(call.key())
+            || !self.knows_value(cx, call.key())
             || self.replay.ever_had_value(call.key(), value)
         {
             return;
@@ -490,6 +521,10 @@ impl Executions {
             return tally.met();
         }
 
+        if !self.ambiguous_keys.is_empty() {
+            return report_unknown_history(index, tally);
+        }
+
         // Explain the data: is it the state after a nearby entry, or empty?
         let candidates = [last_executed, index + 1, index.saturating_sub(1)];
         let actual_index = candidates
@@ -539,6 +574,10 @@ impl Executions {
 
         if self.replay.digest(index) == digest {
             return tally.met();
+        }
+
+        if !self.ambiguous_keys.is_empty() {
+            return report_unknown_history(index, tally);
         }
 
         let failure = Failure::new(

@@ -6,13 +6,29 @@
 //! life between two restarts), and reports where they disagree.
 
 use crate::context::{Context, PerServer, RecordedResponse, op_of};
-use crate::needs::Need::Events;
+use crate::needs::Need::{All, Events, If, InPart};
+use crate::needs::{Need, Occasion};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, pluralize};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{
     Action, Event, KvCall, KvKind, KvOutcome, Node, Op, Record, Server, Stamp, client_ids,
 };
+
+/// Both descriptions of a request. Without them, only the order of the server's events is judged.
+pub(crate) const MESSAGES: Need = All(&[
+    Events(&[Action::KvSend, Action::KvRecv, Action::PutResult, Action::GetResult]),
+    If(Occasion::ForwardedGet, &[Events(&[Action::GetFwd, Action::GetFwdRecvd])]),
+]);
+
+/// A server handles a request.
+const REQUEST: Occasion = Occasion::Any(&[
+    Action::PutRecvd,
+    Action::GetRecvd,
+    Action::PutResult,
+    Action::GetResult,
+    Action::KvslibStart,
+]);
 
 pub(crate) const K3: RuleInfo = RuleInfo {
     id: "K3",
@@ -43,7 +59,7 @@ forwarded requests as well; omitting PutResult on one of several code paths, or 
         Action::KvRecv,
         Action::Return,
     ]),
-    needs: &[Events(&[Action::PutRecvd, Action::GetRecvd, Action::PutFwd, Action::PutFwdRecvd])],
+    needs: &[Events(&[Action::PutRecvd, Action::GetRecvd, Action::PutFwd, Action::PutFwdRecvd]), InPart(&[If(REQUEST, &[MESSAGES, Events(&[Action::Invoke, Action::Return])])])],
     make: || Box::new(RequestHandling::default()),
 };
 

@@ -1,9 +1,11 @@
 //! An operation keeps its number (K7).
 
 use crate::context::{Context, LastOperation, is_client, op_of};
-use crate::needs::Need::Events;
+use crate::needs::Need::{Events, If, InPart, Shows};
+use crate::needs::{Detail, Occasion};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
+use rustc_hash::FxHashSet;
 use std::fmt::Display;
 use tracecheck_schema::{Action, Event, KvCall, KvKind, Node, Op, Record, Stamp};
 
@@ -39,7 +41,7 @@ request after its operation has returned; recording an event for an operation th
         Action::KvSend,
         Action::KvRecv,
     ]),
-    needs: &[Events(&[Action::Invoke, Action::Return])],
+    needs: &[Events(&[Action::Invoke, Action::Return]), If(Occasion::Unordered, &[Shows(Detail::RequestCauses)]), InPart(&[Events(&[Action::KvSend, Action::Executed])])],
     make: || Box::new(OperationIds::default()),
 };
 
@@ -47,6 +49,9 @@ request after its operation has returned; recording an event for an operation th
 struct OperationIds {
     /// Each client's last Invoke, by client ID.
     last_invokes: SortedMap<u32, Invoke>,
+    /// The operations in flight. Only clients outside the labs may have several, so only theirs are
+    /// kept.
+    open: FxHashSet<Op>,
 }
 
 /// An Invoke record.
@@ -217,7 +222,19 @@ impl Rule for OperationIds {
         let Some(op) = op_of(&record.event) else { return };
 
         match (&record.event, record.at.node) {
-            (Event::Invoke { .. }, _) => self.judge_invoke(op, record, tally),
+            (Event::Invoke { .. }, _) => {
+                if !cx.coverage.is_kit {
+                    self.open.insert(op);
+                }
+                self.judge_invoke(op, record, tally);
+            }
+            (Event::Return { .. }, node) if is_client(node, op) && self.open.contains(&op) => {
+                self.open.remove(&op);
+                tally.met();
+            }
+            (Event::KvSend { .. }, node) if is_client(node, op) && self.open.contains(&op) => {
+                tally.met()
+            }
             (Event::Return { .. }, Node::Client(client)) => {
                 judge_client(cx, op, client, "returned from", record, tally);
             }

@@ -50,10 +50,18 @@ impl Rule for SequenceNumbers {
                 };
                 format!("In incarnation {} of {}, {missing} missing.", at.inc, at.node)
             }
-            Some(StampError::MissingIncarnation { .. }) if cx.lost_tails => {
+            Some(StampError::MissingIncarnation { after }) if cx.lost_tails => {
                 // A process that is killed immediately after starting writes no records.
                 return tally.unknown(|| {
-                    format!("there are no records from {} before incarnation {}", at.node, at.inc)
+                    let since = if after == 0 {
+                        String::new()
+                    } else {
+                        format!("after incarnation {after} and ")
+                    };
+                    format!(
+                        "there are no records from {} {since}before incarnation {}",
+                        at.node, at.inc
+                    )
                 });
             }
             Some(StampError::MissingIncarnation { after: 0 }) => {

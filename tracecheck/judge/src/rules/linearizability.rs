@@ -1,9 +1,9 @@
 //! The results that clients received are linearizable (K6).
 
 use super::failed_writes::FailedWrites;
-use crate::context::{Context, is_client};
+use crate::context::{Context, is_client, restores_older_log};
 use crate::linear::{self, Budget, Explanation, History, HistoryError, Operation};
-use crate::needs::Need::Events;
+use crate::needs::Need::{Events, InPart};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_or;
 use raftlab_types::sorted::sort_short;
@@ -28,14 +28,14 @@ Common bugs: answering a get from an outdated map; a retry that takes effect twi
 success.",
     example: include_str!("examples/K6.jsonl"),
     wants: Wants::Only(&[
-        Action::Invoke,
+        Action::Restored,Action::Invoke,
         Action::Return,
         Action::PutResult,
         Action::Executed,
         Action::KvSend,
         Action::KvRecv,
     ]),
-    needs: &[Events(&[Action::Invoke, Action::Return])],
+    needs: &[Events(&[Action::Invoke, Action::Return]), InPart(&[Events(&[Action::Executed])])],
     make: || Box::new(Linearizability::default()),
 };
 
@@ -52,6 +52,7 @@ struct Linearizability {
     /// The keys that clients without a trace have written.
     untraced_keys: FxHashSet<String>,
     failed_writes: FailedWrites,
+    has_preexisting_logs: bool,
 }
 
 struct ClientRecord {
@@ -72,9 +73,9 @@ impl Linearizability {
         self.records[location as usize - 1].t_ns
     }
 
-    /// Judges the clients of a real cluster. Their history omits what other clients have written,
-    /// and only clocks can order the operations of separate processes.
-    fn finish_real_run(&self, cx: &Context, tally: &mut Tally) {
+    /// Judges clients whose records need not be in the order in which they happened, so that only
+    /// their times can order them. In a real cluster, other clients may have written as well.
+    fn finish_by_time(&self, cx: &Context, tally: &mut Tally) {
         // Copy the history without the keys that have untraced values, and with the clients' clocks
         // in place of the order of the records if there are several clients.
         let uses_clocks = self.clients.len() > 1;
@@ -96,7 +97,9 @@ impl Linearizability {
         }
 
         // A trace without the commit of entry 1 began after the cluster did.
-        let doubt = if cx.commits.at(1).next().is_none() {
+        let doubt = if !cx.is_real {
+            None
+        } else if self.has_preexisting_logs || cx.commits.at(1).next().is_none() {
             Some("the key had a value before the trace began")
         } else if uses_clocks {
             Some("the clients' clocks differ")
@@ -156,6 +159,7 @@ fn expected(explanation: &Explanation) -> String {
 
 impl Rule for Linearizability {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        self.has_preexisting_logs |= restores_older_log(record);
         if let Some(failure) = self.failed_writes.observe(cx, record) {
             tally.fail_unless_missing(
                 cx.missing(),
@@ -203,7 +207,7 @@ impl Rule for Linearizability {
         }
 
         if cx.lost_tails && cx.is_real {
-            return self.finish_real_run(cx, tally);
+            return self.finish_by_time(cx, tally);
         }
         if cx.lost_tails && self.clients.len() > 1 {
             // Records from different processes are ordered only by messages, and clients do not
@@ -213,6 +217,9 @@ impl Rule for Linearizability {
             });
         }
 
+        if !cx.coverage.is_kit && !self.records.is_sorted_by_key(|record| record.t_ns) {
+            return self.finish_by_time(cx, tally);
+        }
         self.judge(cx, &self.history, None, tally);
     }
 }

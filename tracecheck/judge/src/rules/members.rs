@@ -8,8 +8,10 @@
 //! others are *judged*.
 
 use crate::context::{Context, EntryLookup, Log, PerServer};
-use crate::needs::Need::Events;
-use crate::needs::{CAUSES, CONFIGURATIONS, INSTALLS, REQUESTS, STATES};
+use crate::needs::Need::{Events, If};
+use crate::needs::{
+    CAUSES, CONFIGURATIONS, INSTALLS, Occasion, REQUESTS, SCRIPTED_LOGS, STATES, SYNCS,
+};
 use crate::quorum::{Configuration, ServerSet};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_and;
@@ -154,7 +156,7 @@ Common bugs: comparing the last change with the lastApplied of an earlier term; 
 two conditions, as the thesis originally did.",
     example: include_str!("examples/M2.jsonl"),
     wants: Wants::Only(&[Action::ConfigEntry, Action::CoordCommit]),
-    needs: &[Events(&[Action::CoordCommit]), CONFIGURATIONS, STATES, CAUSES],
+    needs: &[Events(&[Action::CoordCommit]), CONFIGURATIONS, STATES, CAUSES, If(Occasion::RealDisks, &[SYNCS])],
     make: || Box::new(OneChangeAtATime),
 };
 
@@ -405,7 +407,7 @@ little if the log has ten million entries.",
         Action::Restored,
         Action::Send,
     ]),
-    needs: &[Events(&[Action::CoordCommit, Action::AppendConfirm]), CONFIGURATIONS, REQUESTS, INSTALLS, STATES],
+    needs: &[Events(&[Action::CoordCommit, Action::AppendConfirm]), CONFIGURATIONS, REQUESTS, SCRIPTED_LOGS, INSTALLS, STATES],
     make: || Box::new(LearnersCatchUp::default()),
 };
 

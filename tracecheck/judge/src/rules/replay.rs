@@ -144,6 +144,12 @@ impl Replay {
         Some(Write { index, entry })
     }
 
+    /// Whether `op` is new to the log, although a later operation of its client is not.
+    pub(super) fn is_overtaken(&self, op: Op) -> bool {
+        self.sessions.get(&op.client_id).is_some_and(|session| op.op_id < session.op_id)
+            && self.first_execution(op).is_none()
+    }
+
     /// Returns the value of a key after the last replayed entry.
     pub(super) fn value(&self, key: &str) -> &str {
         self.keys.get(key).map_or("", String::as_str)

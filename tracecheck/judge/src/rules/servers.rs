@@ -4,7 +4,7 @@ use crate::context::{Context, PerServer};
 use crate::needs::Need::{Events, InPart};
 use crate::needs::{ARRIVALS, STATES, VOTERS};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, Term};
+use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, Term, Trace};
 
 pub(crate) const S1: RuleInfo = RuleInfo {
     id: "S1",
@@ -23,27 +23,8 @@ A common bug is work that happens before the start, for example in a task that i
 
 #[derive(Default)]
 struct ServerStarts {
-    /// Whether the incarnation has only recorded events that no rule of Raft reads.
-    is_starting: PerServer<bool>,
-}
-
-impl ServerStarts {
-    /// Whether this record must be its incarnation's ServerStart. In the kit's traces, that is the
-    /// first record. Another recorder may write Logged events before it.
-    fn expects_start(&mut self, cx: &Context, record: &Record) -> bool {
-        if cx.coverage.is_kit {
-            return cx.begins_incarnation();
-        }
-        let Some(server) = record.server() else { return cx.begins_incarnation() };
-
-        let is_starting = self.is_starting.get_mut(server);
-        if !cx.begins_incarnation() && !*is_starting {
-            return false;
-        }
-        let is_logged = record.event.action() == Action::Logged;
-        *is_starting = is_logged;
-        !is_logged
-    }
+    /// For another recorder, the last incarnation in which each server recorded an event of Raft.
+    started: PerServer<Option<u32>>,
 }
 
 impl Rule for ServerStarts {
@@ -53,7 +34,17 @@ impl Rule for ServerStarts {
 
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let is_start = matches!(record.event, Event::ServerStart { .. });
-        let expects_start = self.expects_start(cx, record);
+        let expects_start = match record.server() {
+            // Another recorder may write its own events first.
+            Some(server) if !cx.coverage.is_kit && cx.is_judged(server) => {
+                if record.event.action().trace() == Trace::Utrace {
+                    return;
+                }
+                let previous = self.started.get_mut(server).replace(record.at.inc);
+                previous != Some(record.at.inc)
+            }
+            _ => cx.begins_incarnation(),
+        };
         if !is_start && !expects_start {
             return;
         }
@@ -217,6 +208,12 @@ impl Candidacies {
         let Some(previous) = previous.filter(|previous| previous.at.inc == record.at.inc) else {
             return;
         };
+
+        // Without Recv events, only its state shows that a message brought a higher term.
+        let is_follower = record.state.is_some_and(|state| state.role == Role::Follower);
+        if !cx.coverage.has(Action::Recv) && is_follower && timeout.term > previous.term {
+            return tally.met();
+        }
 
         let failure = Failure::new(
             format!(

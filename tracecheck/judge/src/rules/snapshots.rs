@@ -6,8 +6,8 @@
 //! record what it does.
 
 use crate::context::{Context, EntryLookup, NO_OP, PerServer, Trigger};
-use crate::needs::Need::{Events, InPart};
-use crate::needs::{CAUSES, INSTALLS, LOGS, STATES};
+use crate::needs::Need::{Events, If, InPart};
+use crate::needs::{CAUSES, INSTALLS, LOGS, Occasion, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use rustc_hash::{FxHashMap, FxHashSet};
 use tracecheck_schema::{Action, Event, Index, Kind, Record, Server, Stamp, Term};
@@ -38,7 +38,7 @@ log in one write and storing the snapshot in a later one.",
         Action::SnapshotInstalled,
         Action::LogCompact,
     ]),
-    needs: &[Events(&[Action::SnapshotWrite, Action::CoordCommit]), INSTALLS, STATES, LOGS, CAUSES, InPart(&[Events(&[Action::SnapshotTaken])])],
+    needs: &[Events(&[Action::SnapshotWrite, Action::CoordCommit]), If(Occasion::OwnSnapshot, &[Events(&[Action::SnapshotTaken])]), STATES, LOGS, CAUSES, InPart(&[INSTALLS, Events(&[Action::SnapshotTaken, Action::LogCompact, Action::Apply])])],
     make: || Box::new(ValidSnapshots::default()),
 };
 
@@ -333,7 +333,7 @@ order, or chunks from different leaders.",
         Action::SnapshotWrite,
         Action::SnapshotInstalled,
     ]),
-    needs: &[Events(&[Action::SnapshotWrite, Action::CoordCommit]), INSTALLS, STATES, LOGS, CAUSES, InPart(&[Events(&[Action::SnapshotTaken])])],
+    needs: &[Events(&[Action::SnapshotWrite, Action::CoordCommit]), If(Occasion::OwnSnapshot, &[Events(&[Action::SnapshotTaken])]), STATES, LOGS, CAUSES, InPart(&[INSTALLS, Events(&[Action::SnapshotTaken])])],
     make: || Box::new(UnchangedSnapshots::default()),
 };
 

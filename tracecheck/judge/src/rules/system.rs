@@ -1,12 +1,12 @@
 //! The system as a whole: when clients may start (C1), and which server may report failures (C2).
 
 use crate::context::{Context, PerServer};
-use crate::needs::Need::{Events, Shows};
-use crate::needs::{CAUSES, Detail, STATES, VOTERS};
+use crate::needs::Need::{Events, If, InPart, Shows};
+use crate::needs::{CAUSES, Detail, Occasion, STATES, VOTERS};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::role_name;
 use raftlab_types::sorted::SortedMap;
-use tracecheck_schema::{Action, Event, Node, Record, Role, Server, Stamp};
+use tracecheck_schema::{Action, Event, Node, Record, Role, Server, Stamp, Term};
 
 pub(crate) const C1: RuleInfo = RuleInfo {
     id: "C1",
@@ -35,7 +35,7 @@ SystemReady may be missing, unless the header lists it among its events.",
         Action::PutRecvd,
         Action::GetRecvd,
     ]),
-    needs: &[Events(&[Action::SystemReady, Action::ServerJoined, Action::CoordElected]), VOTERS, CAUSES, Shows(Detail::ReportCauses)],
+    needs: &[Events(&[Action::SystemReady, Action::ServerJoined, Action::CoordElected]), VOTERS, CAUSES, If(Occasion::Unordered, &[Shows(Detail::ReportCauses)]), InPart(&[Shows(Detail::ReportCauses), If(Occasion::Any(&[Action::SystemReady]), &[Events(&[Action::Invoke])])])],
     make: || Box::new(Readiness::default()),
 };
 
@@ -50,6 +50,12 @@ struct Readiness {
     ready: Option<Stamp>,
     /// Each node's first client operation before SystemReady, in the order of the trace.
     early_operations: Vec<Stamp>,
+}
+
+/// Whether the controller could have known of an earlier line of the trace at its record `at`. If
+/// its records name no causes, it could have known of any.
+fn is_known_at(cx: &Context, earlier: Stamp, at: Stamp) -> bool {
+    !cx.coverage.shows(Detail::ReportCauses) || cx.order.happens_before(earlier, at)
 }
 
 impl Readiness {
@@ -75,7 +81,7 @@ impl Readiness {
             let joined = self.joined.get(server).copied().flatten();
             let report = if cx.coverage.has(Action::Told) {
                 self.join_reports.get(server).copied().flatten()
-            } else if joined.is_some_and(|joined| cx.order.happens_before(joined, ready)) {
+            } else if joined.is_some_and(|joined| is_known_at(cx, joined, ready)) {
                 Some(ready)
             } else {
                 None
@@ -91,7 +97,7 @@ impl Readiness {
                 );
             };
 
-            if joined.is_none_or(|joined| !cx.order.happens_before(joined, report)) {
+            if joined.is_none_or(|joined| !is_known_at(cx, joined, report)) {
                 let message = format!(
                     "The controller recorded SystemReady, but {server} had reported joining before \
                      it actually joined."
@@ -123,7 +129,7 @@ impl Readiness {
 
         // No operation may come first. The order of the lines decides that, unless several
         // processes wrote the trace: their records are ordered only by messages.
-        let follows_lines = cx.coverage.is_kit && !cx.lost_tails;
+        let follows_lines = cx.coverage.is_ordered() && !cx.lost_tails;
         let mut operations = self.early_operations.iter().copied();
         if let Some(early_invoke) =
             operations.find(|operation| follows_lines || cx.order.happens_before(*operation, at))
@@ -143,7 +149,7 @@ impl Readiness {
     /// not record its election.
     fn check_coordinator(&self, cx: &Context, at: Stamp) -> Option<Failure> {
         if cx.has_scripted_server()
-            || self.elected.values().any(|elected| cx.order.happens_before(*elected, at))
+            || self.elected.values().any(|elected| is_known_at(cx, *elected, at))
         {
             return None;
         }
@@ -228,6 +234,14 @@ longer reply to it.",
 
 struct ReportsFailures;
 
+/// Whether the server led this term until its current step. Outside the labs, a leader may give up
+/// on its followers and on its leadership at once.
+fn resigns(cx: &Context, server: Server, term: Term) -> bool {
+    let before = cx.state_before_step(server);
+    !cx.coverage.is_kit
+        && before.is_some_and(|state| state.role == Role::Leader && state.term == term)
+}
+
 impl Rule for ReportsFailures {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Event::ServerFail { server_id } = record.event else { return };
@@ -241,6 +255,7 @@ impl Rule for ReportsFailures {
             (None, _) => "not a server".to_owned(),
             (Some(_), None) => return tally.unknown(|| stateless(record)),
             (Some(_), Some(state)) if state.role == Role::Leader => return tally.met(),
+            (Some(server), Some(state)) if resigns(cx, server, state.term) => return tally.met(),
             (Some(_), Some(state)) => format!("a {} in term {}", role_name(state.role), state.term),
         };
 

@@ -85,7 +85,11 @@ fn describe_wrong_server(cx: &Context, server: Server, event: &Event) -> Option<
         {
             Some("for itself".to_owned())
         }
-        Event::ServerFail { server_id } if !is_member(cx, server, server_id) => {
+        // In the labs, such a message is merely lost.
+        Event::AppendEntry { .. } if cx.coverage.is_kit => None,
+        Event::ServerFail { server_id } | Event::AppendEntry { to: server_id, .. }
+            if !is_member(cx, server, server_id) =>
+        {
             Some(format!("for {server_id}, which is not a server of this cluster"))
         }
         _ => None,

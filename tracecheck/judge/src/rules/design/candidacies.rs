@@ -1,7 +1,7 @@
 //! A candidacy begins with a timeout (DS1), includes the candidate's own vote (DS2), and has one
 //! outcome (DS3).
 
-use crate::context::{Context, PerServer};
+use crate::context::{Context, PerServer, Trigger};
 use crate::needs::Need::{Events, InPart};
 use crate::needs::{ARRIVALS, CAUSES, VOTERS};
 use crate::quorum::ServerSet;
@@ -33,6 +33,19 @@ struct TimesOutFirst {
     last_proposals: PerServer<Option<Stamp>>,
 }
 
+/// Whether the timeout `reason` only led to pre-votes, after which the server went back to its
+/// leader. A late pre-vote may still start the election. The labs do not check this.
+fn is_abandoned(cx: &Context, server: Server, reason: Stamp, term: Term) -> bool {
+    let Some(view) = cx.server(server) else { return false };
+    let is_late_reply =
+        matches!(view.step.trigger, Trigger::Message { kind, .. } if kind.is_reply());
+    !cx.coverage.is_kit
+        && cx.coverage.has(Action::PreVoteRequest)
+        && view.timeout == Some(reason)
+        && view.heard_leader_term == Some(term.saturating_sub(1))
+        && !is_late_reply
+}
+
 impl TimesOutFirst {
     fn judge_proposal(&mut self, cx: &Context, term: Term, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
@@ -40,7 +53,8 @@ impl TimesOutFirst {
 
         // Use up the last timeout or TimeoutNow. One from before a restart does not count.
         let reason = self.unused_reasons.get_mut(server).take();
-        let has_reason = reason.is_some_and(|reason| reason.inc == at.inc);
+        let reason = reason.filter(|reason| reason.inc == at.inc);
+        let has_reason = reason.is_some_and(|reason| !is_abandoned(cx, server, reason, term));
         let previous = self.last_proposals.get_mut(server).replace(at);
 
         // A server that is a quorum by itself need not wait for a timeout.
@@ -54,7 +68,13 @@ impl TimesOutFirst {
         }
 
         let previous = previous.filter(|previous| previous.inc == at.inc);
-        let since = if previous.is_some() { "its previous candidacy" } else { "it started" };
+        let since = if reason.is_some() {
+            "it last heard from its leader"
+        } else if previous.is_some() {
+            "its previous candidacy"
+        } else {
+            "it started"
+        };
         let failure = Failure::new(
             format!(
                 "{server} became a candidate in term {term}, but had not had an election timeout \
@@ -225,6 +245,8 @@ A common bug is to keep counting votes after becoming a follower.",
 struct OneOutcome {
     /// The last event of each candidacy.
     candidacies: SortedMap<(Server, Term), CandidacyEvent>,
+    /// The term and the record of each server's last Proposal.
+    last_proposals: PerServer<Option<(Term, Stamp)>>,
 }
 
 #[derive(Clone, Copy)]
@@ -251,6 +273,7 @@ impl Rule for OneOutcome {
         let term = match record.event {
             Event::Proposal { term, .. } => {
                 self.candidacies.insert((server, term), event);
+                *self.last_proposals.get_mut(server) = Some((term, record.at));
                 return;
             }
             // Pre-votes are requested for the term after the current one.
@@ -270,7 +293,16 @@ impl Rule for OneOutcome {
         };
 
         let name = action.name();
-        let previous_event = self.candidacies.insert((server, term), event);
+        let mut previous_event = self.candidacies.insert((server, term), event);
+        // A later candidacy gives this one up. If there is a state, DS8 reports its term instead.
+        if let Some((last_term, at)) = *self.last_proposals.get_mut(server)
+            && last_term > term
+            && action != Action::ProposalRejected
+            && record.state.is_none()
+            && let Some(previous) = &mut previous_event
+        {
+            *previous = CandidacyEvent { action: Action::ProposalRejected, at };
+        }
         let failure = match previous_event {
             Some(last) if may_follow(last.action, action) => return tally.met(),
             Some(last) => {

@@ -275,6 +275,10 @@ impl Rule for Consistent {
                 // The entries may overlap the snapshot, but must leave no hole after it.
                 check_indexes(record, snap_index.saturating_add(1).min(*first), entries)
             }
+            // Without Restored, the trace need not show what an earlier incarnation left on disk.
+            Event::Durable { .. } if record.at.inc > 1 && !cx.coverage.has(Action::Restored) => {
+                return;
+            }
             Event::Durable { .. } => {
                 self.writes.get_mut(server).check_sync(cx, server, &record.event)
             }

@@ -1,8 +1,9 @@
 //! Only an elected coordinator acts as one (DS5).
 
-use crate::context::{Context, PerServer};
+use crate::context::{Context, PerServer, Trigger};
 use crate::needs::Need::{Events, InPart};
 use crate::needs::{ARRIVALS, STATES};
+use crate::quorum::ServerSet;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term};
 
@@ -29,7 +30,7 @@ A common bug is a heartbeat task that keeps running after the server has stepped
         Action::ServerFail,
         Action::CoordStepDown,
     ]),
-    needs: &[Events(&[Action::CoordElected]), InPart(&[STATES, ARRIVALS])],
+    needs: &[Events(&[Action::CoordElected]), InPart(&[STATES, ARRIVALS, Events(&[Action::CoordFail])])],
     make: || Box::new(ActsAsElected::default()),
 };
 
@@ -45,6 +46,33 @@ struct Leadership {
     elected: Stamp,
     /// The first record in which the server took part in a later term.
     ended: Option<Stamp>,
+    /// The cause of the step with its CoordStepDown.
+    stepped_down: Option<Trigger>,
+    /// The followers to which it has sent a heartbeat in a state that is not a leader's.
+    last_heartbeats: ServerSet,
+}
+
+impl Leadership {
+    /// Notes an action, and returns whether it must belong to a step after the one in which the
+    /// leadership ended. Another recorder need not mark where that step ends, but a step has one
+    /// input, and sends each follower one heartbeat at most.
+    fn note_action(&mut self, trigger: Trigger, record: &Record) -> bool {
+        match record.event {
+            Event::CoordStepDown { .. } => self.stepped_down = Some(trigger),
+            Event::AppendEntry { to, ref entries, .. }
+                if entries.is_empty()
+                    && record.state.is_some_and(|state| state.role != Role::Leader) =>
+            {
+                if self.last_heartbeats.contains(to) {
+                    return true;
+                }
+                self.last_heartbeats.insert(to);
+            }
+            _ => {}
+        }
+        let has_input = trigger != Trigger::Other;
+        has_input && self.stepped_down.is_some_and(|earlier| earlier != trigger)
+    }
 }
 
 /// Whether the server's state, if it is recorded, shows it as the leader of this term after or
@@ -64,7 +92,13 @@ impl Rule for ActsAsElected {
         // and all but ServerFail name a term.
         let event_term = match record.event {
             Event::CoordElected { term, .. } => {
-                *last_leadership = Some(Leadership { term, elected: at, ended: None });
+                *last_leadership = Some(Leadership {
+                    term,
+                    elected: at,
+                    ended: None,
+                    stepped_down: None,
+                    last_heartbeats: ServerSet::default(),
+                });
                 return;
             }
             Event::Proposal { term, .. }
@@ -83,6 +117,13 @@ impl Rule for ActsAsElected {
             _ => None,
         };
 
+        let is_too_late = match last_leadership {
+            Some(leadership) if !cx.coverage.is_kit => {
+                leadership.note_action(cx.step(server).trigger, record)
+            }
+            _ => false,
+        };
+
         // The server must have won that term's election, and must still be the coordinator.
         let (problem, witness) = match *last_leadership {
             None => ("had not been elected", None),
@@ -99,7 +140,9 @@ impl Rule for ActsAsElected {
             Some(Leadership { ended: Some(ended), .. }) if record.state.is_none() => {
                 ("had already moved on to a later term", Some((ended, "in a later term")))
             }
-            Some(Leadership { term, elected, .. }) if !leads_in_step(cx, server, term, record) => {
+            Some(Leadership { term, elected, .. })
+                if is_too_late || !leads_in_step(cx, server, term, record) =>
+            {
                 ("was no longer the coordinator", Some((elected, "elected")))
             }
             Some(_) => return tally.met(),

@@ -6,7 +6,7 @@
 
 use crate::context::{Commit, Context, PerServer};
 use crate::needs::Need::{Events, InPart};
-use crate::needs::{ARRIVALS, CAUSES, VOTERS};
+use crate::needs::{CAUSES, INSTALLS, REQUESTS, STATES, VOTERS};
 use crate::quorum::{ServerSet, Shortfall};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{in_parentheses, pluralize};
@@ -74,7 +74,7 @@ the end of the request; falling through to the success path after a rejection.",
         Action::AppendConfirm,
         Action::AppendReject,
     ]),
-    needs: &[Events(&[Action::AppendEntry]), CAUSES, InPart(&[ARRIVALS])],
+    needs: &[Events(&[Action::AppendEntry]), CAUSES, InPart(&[REQUESTS, STATES])],
     make: || Box::new(AnswersRequests::default()),
 };
 
@@ -90,6 +90,8 @@ struct Follower {
     requests: SortedMap<(Term, Server), Progress>,
     /// The number of recorded deliveries that have no answer yet.
     unanswered: u64,
+    /// The term of the last delivery.
+    term: Term,
     last_answer: Option<Answer>,
 }
 
@@ -188,8 +190,14 @@ impl Rule for AnswersRequests {
                 let requests = self.followers.get_mut(to).requests.get_or_default((term, server));
                 return requests.advance(cx, last_index(prev_index, entries), record.at);
             }
-            Event::Recv { kind: Kind::AppendRequest, .. } => {
-                self.followers.get_mut(server).unanswered += 1;
+            Event::Recv { kind: Kind::AppendRequest, term, .. } => {
+                let follower = self.followers.get_mut(server);
+                // Another Raft may leave a stale request unanswered.
+                if !cx.coverage.is_kit && follower.term != term {
+                    follower.term = term;
+                    follower.unanswered = 0;
+                }
+                follower.unanswered += 1;
                 return;
             }
             Event::AppendConfirm { to, term, match_index }
@@ -243,7 +251,7 @@ term; committing an entry of an earlier term by counting its replicas (Figure 8)
         Action::SnapshotInstalled,
         Action::CoordCommit,
     ]),
-    needs: &[Events(&[Action::AppendEntry, Action::AppendConfirm]), VOTERS, CAUSES],
+    needs: &[Events(&[Action::AppendEntry, Action::AppendConfirm]), VOTERS, CAUSES, INSTALLS],
     make: || Box::new(CommitsConfirmed::default()),
 };
 

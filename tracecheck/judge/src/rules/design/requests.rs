@@ -5,9 +5,10 @@
 //! arrival before it forwards or answers it, and a forwarded request must arrive after it was sent.
 
 use crate::context::Context;
-use crate::rule::{Failure, Rule, Tally};
+use crate::needs::Detail;
+use crate::rule::{End, Failure, Rule, Tally};
 use rustc_hash::FxHashMap;
-use tracecheck_schema::{Event, Op, Record, Server, Stamp};
+use tracecheck_schema::{Action, Event, Op, Record, Server, Stamp};
 
 /// Returns the rule.
 pub(crate) fn order_only() -> Box<dyn Rule> {
@@ -21,6 +22,38 @@ struct RequestOrder {
     arrivals: FxHashMap<(Server, Op), u32>,
     /// The record in which one server first forwarded an operation to another.
     forwards: FxHashMap<Forward, Stamp>,
+    /// Violations that a record later in the file can still refute.
+    suspicions: Vec<(Excuse, Failure)>,
+}
+
+/// Another server's record that explains an event, although no cause links the two.
+#[derive(Clone, Copy)]
+enum Excuse {
+    Forwarded(Forward),
+    /// Another server received the get, and may have forwarded it without a record.
+    ReceivedElsewhere(Server, Op),
+}
+
+impl Excuse {
+    fn for_event(cx: &Context, server: Server, event: &Event) -> Option<Excuse> {
+        match *event {
+            Event::PutFwdRecvd { op, from } | Event::GetFwdRecvd { op, from }
+                if !cx.coverage.shows(Detail::ForwardCauses) =>
+            {
+                Some(Excuse::Forwarded(Forward { from, to: server, op }))
+            }
+            Event::GetFwd { op, .. } | Event::GetResult { op, .. }
+                if !cx.coverage.has(Action::GetFwdRecvd) =>
+            {
+                Some(Excuse::ReceivedElsewhere(server, op))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn report(cx: &Context, failure: Failure, tally: &mut Tally) {
+    tally.fail_unless_missing(cx.missing(), "an earlier step of the request", failure);
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -31,6 +64,18 @@ struct Forward {
 }
 
 impl RequestOrder {
+    fn has_seen(&self, cx: &Context, excuse: Excuse) -> bool {
+        match excuse {
+            Excuse::Forwarded(forward) => self.forwards.contains_key(&forward),
+            Excuse::ReceivedElsewhere(server, op) => {
+                cx.has_scripted_server()
+                    || cx
+                        .servers_seen()
+                        .any(|other| other != server && self.arrivals.contains_key(&(other, op)))
+            }
+        }
+    }
+
     /// Checks that the server has recorded the arrival of `op` since its last restart.
     fn check_received(&self, server: Server, op: Op, record: &Record) -> Option<Failure> {
         if self.arrivals.get(&(server, op)) == Some(&record.at.inc) {
@@ -76,6 +121,10 @@ impl Rule for RequestOrder {
             }
             Event::PutFwdRecvd { op, from } | Event::GetFwdRecvd { op, from } => {
                 self.arrivals.insert((server, op), record.at.inc);
+                let is_get = record.event.action() == Action::GetFwdRecvd;
+                if !cx.is_judged(from) || (is_get && !cx.coverage.has(Action::GetFwd)) {
+                    return;
+                }
                 self.check_forwarded(cx, Forward { from, to: server, op }, record)
             }
             Event::PutFwd { op, to } | Event::GetFwd { op, to } => {
@@ -90,6 +139,18 @@ impl Rule for RequestOrder {
 
         let Some(failure) = failure else { return tally.met() };
         let failure = failure.shown_by(record.at, "out of order");
-        tally.fail_unless_missing(cx.missing(), "an earlier step of the request", failure);
+        match Excuse::for_event(cx, server, &record.event) {
+            Some(excuse) if self.has_seen(cx, excuse) => tally.met(),
+            Some(excuse) if !cx.coverage.is_ordered() => self.suspicions.push((excuse, failure)),
+            _ => report(cx, failure, tally),
+        }
+    }
+
+    fn finish(&mut self, cx: &Context, _: End, tally: &mut Tally) {
+        for (excuse, failure) in std::mem::take(&mut self.suspicions) {
+            if !self.has_seen(cx, excuse) {
+                report(cx, failure, tally);
+            }
+        }
     }
 }

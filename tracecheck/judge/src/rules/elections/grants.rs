@@ -1,8 +1,8 @@
 //! Granting votes (E7) and refusing them (E10).
 
 use crate::context::{Context, RecordedState, TermAndVote, VoteRequest};
-use crate::needs::Need::{Events, InPart, Shows};
-use crate::needs::{ARRIVALS, CAUSES, Detail, VOTERS, VOTES};
+use crate::needs::Need::{Events, If, InPart, Shows};
+use crate::needs::{ARRIVALS, CAUSES, Detail, Occasion, VOTERS, VOTES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{candidate_name, describe_log_end};
 use tracecheck_schema::{Action, Event, Record, RejectReason, Server, Stamp, State, Term};
@@ -130,7 +130,7 @@ older term; requiring \"more up to date\" instead of \"at least as up to date\" 
 because of a leader that has been silent for longer than an election timeout.",
     example: include_str!("../examples/E10.jsonl"),
     wants: Wants::Only(&[Action::VoteReject, Action::PreVoteReject]),
-    needs: &[Events(&[Action::VoteRequest, Action::VoteConfirm]), ARRIVALS, VOTES, VOTERS, CAUSES, InPart(&[Shows(Detail::Reason)])],
+    needs: &[Events(&[Action::VoteRequest, Action::VoteConfirm]), ARRIVALS, VOTES, VOTERS, CAUSES, InPart(&[Shows(Detail::Reason), Events(&[Action::CoordFail]), If(Occasion::Any(&[Action::ConfigChange]), &[Events(&[Action::PreVoteReject])])])],
     make: || Box::new(ValidRefusals),
 };
 

@@ -7,7 +7,7 @@ use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{join_and, message_name, role_name, server_or_none, timer_name};
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::FxHashMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term, Timer};
 
 pub(crate) const E9: RuleInfo = RuleInfo {
@@ -39,13 +39,24 @@ struct IgnoresStaleMessages {
     /// Replies that carry the voter's own, lower term, mapped to the term of the request that they
     /// answer.
     request_terms: FxHashMap<Stamp, Term>,
+    /// The term of each vote request, by its arrival, if the trace has no Send.
+    arrivals: BTreeMap<Stamp, Term>,
 }
 
 impl IgnoresStaleMessages {
+    /// Returns the term of the request that a vote reply answers, given the reply's cause.
+    fn request_term(&self, cause: Stamp) -> Option<&Term> {
+        let mut earlier = self.arrivals.range(Stamp { seq: 0, ..cause }..=cause);
+        self.request_terms.get(&cause).or(earlier.next_back().map(|(_, term)| term))
+    }
+
     /// Matches a vote reply with its request.
-    fn match_vote_reply(&mut self, record: &Record) {
+    fn match_vote_reply(&mut self, cx: &Context, record: &Record) {
         let Some(voter) = record.server() else { return };
         match record.event {
+            Event::Recv { kind: Kind::VoteRequest, term, .. } if !cx.coverage.has(Action::Send) => {
+                self.arrivals.insert(record.at, term);
+            }
             Event::Recv { kind: Kind::VoteRequest, from, term, .. } => {
                 self.requests.get_or_default(Inbox::new(voter, record, from)).push_back(term);
             }
@@ -65,7 +76,7 @@ impl IgnoresStaleMessages {
 
 impl Rule for IgnoresStaleMessages {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        self.match_vote_reply(record);
+        self.match_vote_reply(cx, record);
 
         let Some(server) = cx.judged(record) else { return };
         let Event::Recv { kind, from, term, armed, .. } = &record.event else {
@@ -81,9 +92,9 @@ impl Rule for IgnoresStaleMessages {
         let mut term = *term;
         if *kind == Kind::VoteReply
             && let Some(cause) = record.cause
-            && let Some(request_term) = self.request_terms.get(&cause)
+            && let Some(request_term) = self.request_term(cause)
         {
-            term = *request_term;
+            term = term.max(*request_term);
         }
 
         let step = cx.step(server);

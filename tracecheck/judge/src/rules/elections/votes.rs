@@ -299,6 +299,7 @@ impl Rule for OneVote {
         let Some(voter) = cx.judged(record) else { return };
         if let Some(state) = record.state
             && let Some(failure) = self.check_voted_for(cx, voter, state, record)
+            && cx.coverage.shows(Detail::VotedFor)
         {
             return tally.fail(failure);
         }

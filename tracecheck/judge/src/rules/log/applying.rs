@@ -2,7 +2,7 @@
 
 use crate::context::{Context, EntryLookup, NO_OP, PerServer};
 use crate::needs::Need::{Events, If, InPart};
-use crate::needs::{COMMIT, INSTALLS, LOGS, STATES};
+use crate::needs::{INSTALLS, LOGS, Occasion, STATES};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use std::collections::BTreeSet;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp};
@@ -38,7 +38,7 @@ older leaderCommit.",
         Action::Apply,
         Action::SnapshotInstalled,
     ]),
-    needs: &[STATES, LOGS, INSTALLS, If(COMMIT, &[Events(&[Action::Apply])]), InPart(&[Events(&[Action::Apply])])],
+    needs: &[STATES, LOGS, INSTALLS, If(Occasion::Operation, &[Events(&[Action::Apply])]), InPart(&[Events(&[Action::Apply])])],
     make: || Box::new(AppliesInOrder::default()),
 };
 

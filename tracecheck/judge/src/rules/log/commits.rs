@@ -6,7 +6,7 @@
 
 use crate::context::{Commit, Context, RequestLookup};
 use crate::needs::Need::{Events, If, InPart};
-use crate::needs::{CAUSES, Occasion, STATES, STORED_LOGS, SYNCS, VOTERS};
+use crate::needs::{CAUSES, Occasion, SCRIPTED_LOGS, STATES, STORED_LOGS, SYNCS, VOTERS};
 use crate::quorum::Shortfall;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{in_parentheses, pluralize};
@@ -29,7 +29,7 @@ Common bugs: not checking the term of the entry; counting replies instead of ser
 the log instead of the index that a reply acknowledged.",
     example: include_str!("../examples/L3.jsonl"),
     wants: Wants::Only(&[Action::CoordCommit]),
-    needs: &[STORED_LOGS, VOTERS, CAUSES, InPart(&[If(Occasion::RealDisks, &[SYNCS])])],
+    needs: &[STORED_LOGS, SCRIPTED_LOGS, VOTERS, CAUSES, InPart(&[If(Occasion::RealDisks, &[SYNCS])])],
     make: || Box::new(LeaderCommits),
 };
 
@@ -163,7 +163,7 @@ own log.",
         Action::AppendConfirm,
         Action::ServerCommit,
     ]),
-    needs: &[Events(&[Action::CoordCommit]), CAUSES, InPart(&[STATES])],
+    needs: &[Events(&[Action::CoordCommit]), CAUSES, InPart(&[STATES, SCRIPTED_LOGS])],
     make: || Box::new(FollowerCommits),
 };
 

@@ -1,7 +1,8 @@
 //! A follower acknowledges only entries that it has (L2).
 
 use crate::context::{Context, EntryLookup, MAX_SENT_PER_LINK, RequestLookup};
-use crate::needs::{LOGS, REQUESTS, STATES};
+use crate::needs::Need::If;
+use crate::needs::{LOGS, Occasion, REQUESTS, STATES, SYNCS};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Record, Server, Stamp};
 
@@ -21,7 +22,7 @@ Common bugs: replying with the follower's last index instead of prevLogIndex + t
 the prevLogTerm check for heartbeats; acknowledging entries that were not appended.",
     example: include_str!("../examples/L2.jsonl"),
     wants: Wants::Only(&[Action::AppendConfirm]),
-    needs: &[REQUESTS, STATES, LOGS],
+    needs: &[REQUESTS, STATES, LOGS, If(Occasion::RealDisks, &[SYNCS])],
     make: || Box::new(ValidConfirms),
 };
 

@@ -9,6 +9,7 @@ use super::{describe_cause, expected_if_stray, layout, report};
 use crate::context::Context;
 use crate::context::shards::Transition;
 use crate::needs::HOLDINGS;
+use crate::needs::Need::{Events, InPart};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{
@@ -31,7 +32,7 @@ Common bugs: never sending the delete command; sending it only once, although it
 shard as deleted; a new controller that skips the deletion because the shard is already installed.",
     example: include_str!("../examples/G3.jsonl"),
     wants: Wants::Only(&[Action::ShardState, Action::ShardsSettled, Action::ShardSend, Action::ShardRecv]),
-    needs: &[HOLDINGS],
+    needs: &[HOLDINGS, InPart(&[Events(&[Action::ShardsSettled])])],
     make: || Box::new(Deletions::default()),
 };
 

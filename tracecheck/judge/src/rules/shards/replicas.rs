@@ -9,6 +9,7 @@ use super::{describe_cause, report};
 use crate::context::Context;
 use crate::context::shards::find;
 use crate::needs::HOLDINGS;
+use crate::needs::Need::{Events, InPart};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{
     Action, Event, GroupId, Holding, Index, Record, SHARDS, Server, Shard, Stamp,
@@ -31,7 +32,7 @@ Common bugs: leaving deleted or frozen shards out of the snapshot; saving a froz
 the configuration numbers.",
     example: include_str!("../examples/G5.jsonl"),
     wants: Wants::Only(&[Action::ShardState, Action::ShardsSaved, Action::ShardsRestored]),
-    needs: &[HOLDINGS],
+    needs: &[HOLDINGS, InPart(&[Events(&[Action::ShardsSaved])])],
     make: || Box::new(Agreement),
 };
 
