@@ -99,6 +99,7 @@ pub struct Table<'a> {
     cell_width: usize,
     /// Whether events from clients that have no column are shown as full-width rows.
     has_client_rows: bool,
+    has_named_rows: bool,
     margin: Margin,
 }
 
@@ -111,6 +112,7 @@ impl<'a> Table<'a> {
             cell_width: available_width.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, MAX_COLUMN_WIDTH),
             nodes,
             has_client_rows: false,
+            has_named_rows: false,
             margin: Margin::Seconds,
         }
     }
@@ -119,6 +121,13 @@ impl<'a> Table<'a> {
     /// clients to give each one a column.
     pub fn with_clients_across(mut self) -> Table<'a> {
         self.has_client_rows = true;
+        self
+    }
+
+    /// Starts each event of the whole run with its node, so that it is not mistaken for an event of
+    /// the first column.
+    pub fn with_named_rows(mut self) -> Table<'a> {
+        self.has_named_rows = true;
         self
     }
 
@@ -158,7 +167,12 @@ impl<'a> Table<'a> {
         // A record without a column gets the full width.
         let total_width = self.options.width.saturating_sub(MARGIN_WIDTH).max(MIN_COLUMN_WIDTH);
         let (column, width) = match placement(record) {
-            Placement::Row => (None, total_width),
+            Placement::Row => {
+                if self.has_named_rows {
+                    text.insert_str(0, &format!("{}: ", record.at.node));
+                }
+                (None, total_width)
+            }
             Placement::Column(node) => match self.nodes.iter().position(|other| *other == node) {
                 Some(column) => (Some(column), self.cell_width),
                 None if self.has_client_rows && matches!(node, Node::Client(_)) => {

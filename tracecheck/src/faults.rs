@@ -77,7 +77,13 @@ pub fn describe_faults(records: &[Record], witnesses: &[Witness]) -> Option<Stri
 fn first_of_each_kind_and_server(faults: Vec<Fault>) -> Vec<Fault> {
     let mut distinct: Vec<Fault> = Vec::new();
     for fault in faults {
-        if !distinct.iter().any(|other| other.kind == fault.kind && other.server == fault.server) {
+        // The parts of a partition that heals in stages have the same start.
+        let is_repeated = |other: &Fault| {
+            other.kind == fault.kind
+                && other.server == fault.server
+                && other.start_ns != fault.start_ns
+        };
+        if !distinct.iter().any(is_repeated) {
             distinct.push(fault);
         }
     }
@@ -158,8 +164,8 @@ fn collect(records: &[Record]) -> Vec<Fault> {
             (&Event::Cut { from, to }, _) => add_cut(&mut faults, Link { from, to }, t_ns),
             (Event::NodeStart {}, Node::Server(server)) if at.inc > 1 => {
                 match latest(&mut faults, Kind::Crash, server) {
-                    Some(crash) => crash.end_ns = Some(t_ns),
-                    None => {
+                    Some(crash) if crash.end_ns.is_none() => crash.end_ns = Some(t_ns),
+                    _ => {
                         let restart = Fault::new(Kind::Restart, server, t_ns);
                         faults.push(Fault { end_ns: Some(t_ns), ..restart });
                     }
@@ -170,14 +176,7 @@ fn collect(records: &[Record]) -> Vec<Fault> {
                     pause.end_ns = Some(t_ns);
                 }
             }
-            (&Event::Heal { from, to }, _) => {
-                let link = Link { from, to };
-                if let Some(partition) =
-                    faults.iter_mut().rfind(|fault| fault.links.contains(&link))
-                {
-                    partition.end_ns = Some(t_ns);
-                }
-            }
+            (&Event::Heal { from, to }, _) => heal(&mut faults, Link { from, to }, t_ns),
             (Event::Logged { .. }, _) => {
                 let Some(KitEvent::Gone { server }) = KitEvent::decode(event) else { continue };
                 match latest(&mut faults, Kind::Crash, server) {
@@ -197,6 +196,26 @@ fn add_cut(faults: &mut Vec<Fault>, link: Link, t_ns: u64) {
     match faults.iter_mut().rfind(|fault| fault.kind == kind && fault.start_ns == t_ns) {
         Some(partition) => partition.links.push(link),
         None => faults.push(Fault { links: vec![link], ..Fault::new(kind, link.from, t_ns) }),
+    }
+}
+
+/// Ends the cut of a link. Links that heal at different times become separate partitions.
+fn heal(faults: &mut Vec<Fault>, link: Link, t_ns: u64) {
+    let is_cut = |fault: &Fault| fault.end_ns.is_none() && fault.links.contains(&link);
+    while let Some(index) = faults.iter().position(is_cut) {
+        let Fault { kind, server, start_ns, .. } = faults[index];
+        let end_ns = Some(t_ns);
+        faults[index].links.retain(|other| *other != link);
+        let is_alike =
+            |it: &&mut Fault| (it.kind, it.start_ns, it.end_ns) == (kind, start_ns, end_ns);
+        match faults.iter_mut().find(is_alike) {
+            Some(healed) => healed.links.push(link),
+            None => faults
+                .insert(index + 1, Fault { kind, server, links: vec![link], start_ns, end_ns }),
+        }
+        if faults[index].links.is_empty() {
+            faults.remove(index);
+        }
     }
 }
 

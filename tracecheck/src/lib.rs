@@ -23,15 +23,19 @@
 //! - The judge shares no code with the Raft implementation, the network or the service that it
 //!   judges.
 
+mod attempts;
 mod deprecated;
 mod explain;
 mod faults;
 mod fields;
 mod judge_text;
+mod leaders;
 mod messages;
+mod nemesis;
 mod other_formats;
 mod overwrites;
 mod phrase;
+mod recording;
 mod stopwatch;
 mod subjects;
 mod tracing_log;

@@ -1,9 +1,11 @@
 //! Links arrivals to their causes, and detects lost messages and heartbeats. No rule depends on
 //! this.
 
+use crate::read::TRACING_KIT;
+use crate::recording::{MAX_STEP_NS, Recording};
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, VecDeque};
-use tracecheck_schema::{Event, Index, Kind, Node, Record, Server, Stamp, Term};
+use tracecheck_schema::{Action, Event, Header, Index, Kind, Node, Record, Server, Stamp, Term};
 
 /// Returns the index of each record's cause, if it is among these records.
 pub(crate) fn causes(records: &[Record]) -> Vec<Option<usize>> {
@@ -20,6 +22,29 @@ pub(crate) fn causes(records: &[Record]) -> Vec<Option<usize>> {
         });
     }
     causes
+}
+
+/// Returns the index of the first record of each record's step: what a node does for one input.
+pub(crate) fn steps(header: &Header, records: &[Record]) -> Vec<usize> {
+    // The kit gives all records of a step the same time. Line numbers show no steps at all.
+    let has_equal_times =
+        header.is_from_kit() || header.kit == TRACING_KIT || header.servers.is_empty();
+    let mut previous_of: FxHashMap<Node, usize> = FxHashMap::default();
+    let mut steps: Vec<usize> = Vec::with_capacity(records.len());
+    for (index, record) in records.iter().enumerate() {
+        let is_arrival = matches!(
+            record.event.action(),
+            Action::Recv | Action::KvRecv | Action::ShardRecv | Action::RpcRecv
+        );
+        let continued = previous_of.insert(record.at.node, index).filter(|previous| {
+            let pause_ns = record.t_ns.abs_diff(records[*previous].t_ns);
+            let is_input = matches!(record.event.action(), Action::CoordFail | Action::ServerStart);
+            let is_soon = !has_equal_times && !is_input && pause_ns < MAX_STEP_NS;
+            !is_arrival && (pause_ns == 0 || is_soon)
+        });
+        steps.push(continued.map_or(index, |previous| steps[previous]));
+    }
+    steps
 }
 
 /// A message that never arrived.
@@ -57,10 +82,19 @@ struct SentMessage {
 }
 
 /// Returns the messages that never arrived. `causes` contains the index of each record's cause.
-pub(crate) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec<LostMessage> {
+pub(crate) fn lost_messages(
+    records: &[Record],
+    causes: &[Option<usize>],
+    recording: &Recording,
+) -> Vec<LostMessage> {
     let mut arrived = vec![false; records.len()];
-    for cause in causes.iter().flatten() {
-        arrived[*cause] = true;
+    for (record, cause) in records.iter().zip(causes) {
+        // The cause of a crash is the server's last record, which may be a Send.
+        if let Some(cause) = cause
+            && !matches!(record.event, Event::Crash { .. })
+        {
+            arrived[*cause] = true;
+        }
     }
 
     // Queue each message that never arrives on its link, until a loss record claims it.
@@ -108,6 +142,12 @@ pub(crate) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
             });
         }
     }
+
+    // If arrivals are not recorded, the lack of one means nothing.
+    lost.retain(|message| {
+        let is_raft = matches!(records[message.sent].event, Event::Send { .. });
+        message.is_certain || recording.links(if is_raft { Action::Recv } else { Action::KvRecv })
+    });
     lost.sort_by_key(|message| message.sent);
     lost
 }
@@ -148,11 +188,10 @@ struct Acknowledgement {
     match_index: Index,
 }
 
-/// The indexes of a message's send and receive records, and the time of its arrival.
+/// The indexes of a message's send and receive records.
 struct Delivery {
     sent: usize,
     received: usize,
-    t_ns: u64,
 }
 
 impl Heartbeats {
@@ -162,12 +201,13 @@ impl Heartbeats {
         &mut self,
         index: usize,
         record: &Record,
+        step: usize,
         cause: Option<usize>,
         marks: &mut [bool],
     ) {
-        // A server is done with a heartbeat once time has passed.
+        // A server is done with a heartbeat when its next step begins.
         let node = record.at.node;
-        if self.handling.get(&node).is_some_and(|delivery| delivery.t_ns != record.t_ns) {
+        if self.handling.get(&node).is_some_and(|delivery| delivery.received != step) {
             self.handling.remove(&node);
         }
 
@@ -216,10 +256,13 @@ impl Heartbeats {
             Event::Recv { kind: Kind::AppendRequest | Kind::AppendReply, .. } => {
                 let Some(sent) = cause else { return false };
                 if marks[sent] {
-                    self.handling
-                        .insert(node, Delivery { sent, received: index, t_ns: record.t_ns });
+                    self.handling.insert(node, Delivery { sent, received: index });
                 }
                 marks[sent]
+            }
+            Event::ServerStart { .. } => {
+                self.unsent.retain(|(sender, _), _| *sender != node);
+                false
             }
             _ => false,
         }

@@ -39,6 +39,8 @@ pub struct Spans {
     spans: Vec<Span>,
     /// The latest span of an operation on a node, as an index into `spans`.
     latest_spans: BTreeMap<(Op, Node), usize>,
+    /// The earlier spans of an operation on a node that a retry has left open.
+    retried_spans: BTreeMap<(Op, Node), Vec<usize>>,
     /// The entries that are being written to a server's disk.
     pending_writes: BTreeMap<(Server, Index), PendingWrite>,
     /// The completed writes of each entry, by digest.
@@ -201,6 +203,8 @@ impl Spans {
     /// Ends a server's open spans, and begins one for the time in which it is down.
     fn crash(&mut self, node: Node, now: u64) {
         self.end_traced(Some(node), now);
+        self.pending_writes.retain(|(writer, _), _| Some(*writer) != node.server());
+        self.retried_spans.retain(|(_, owner), _| *owner != node);
         for span in self.spans.iter_mut().filter(|span| span.node == node) {
             span.end_ns.get_or_insert(now);
         }
@@ -258,7 +262,11 @@ impl Spans {
         kind: u8,
         start_ns: u64,
     ) {
-        self.latest_spans.insert((op, node), self.spans.len());
+        if let Some(earlier) = self.latest_spans.insert((op, node), self.spans.len())
+            && self.spans[earlier].end_ns.is_none()
+        {
+            self.retried_spans.entry((op, node)).or_default().push(earlier);
+        }
         self.spans.push(Span {
             node,
             op,
@@ -272,7 +280,9 @@ impl Spans {
     }
 
     fn end(&mut self, node: Node, op: Op, outcome: &KvOutcome, now: u64) {
-        if let Some(index) = self.latest_spans.get(&(op, node)) {
+        // A result does not say which of several open requests it answers, so it ends them all.
+        let retried = self.retried_spans.remove(&(op, node)).unwrap_or_default();
+        for index in retried.iter().chain(self.latest_spans.get(&(op, node))) {
             let span = &mut self.spans[*index];
             span.end_ns = Some(now);
             span.outcome = Some(outcome.clone());

@@ -7,6 +7,7 @@
 //!   run in memory after a server is killed.
 
 use crate::is_from_real_cluster;
+use crate::recording::is_raft;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_schema::{Event, Record, Server, Stamp};
 
@@ -53,9 +54,10 @@ struct Incarnation {
 
 impl Incarnation {
     /// Whether it may be running although it writes no more records. A Raft server is never idle,
-    /// because its timers keep firing.
-    fn may_be_idle(&self) -> bool {
-        !self.runs_raft && !self.has_failed_call
+    /// but its trace is if heartbeats are not recorded.
+    fn may_be_idle(&self, has_heartbeats: bool) -> bool {
+        let keeps_recording = self.runs_raft && has_heartbeats;
+        !keeps_recording && !self.has_failed_call
     }
 }
 
@@ -69,6 +71,8 @@ pub struct Outages {
     now: RunTime,
     /// Whether the servers are real processes, not simulated ones.
     is_real_cluster: bool,
+    /// Whether a heartbeat leaves records on both the leader and the follower.
+    has_heartbeats: bool,
 }
 
 impl Outages {
@@ -78,6 +82,7 @@ impl Outages {
             self.now = self.now.max(RunTime(record.t_ns));
             self.is_real_cluster |= is_from_real_cluster(record);
         }
+        self.has_heartbeats |= matches!(record.event, Event::Send { .. } | Event::Recv { .. });
         self.observe_failure(&record.event);
         if let Some(server) = record.server() {
             self.extend_incarnation(server, record);
@@ -96,7 +101,7 @@ impl Outages {
                 if let Some(server) = to.server()
                     && let Some(incarnations) = self.incarnations.get_mut(&server)
                     && let Some(callee) = incarnations.last_mut()
-                    && callee.may_be_idle()
+                    && callee.may_be_idle(self.has_heartbeats)
                 {
                     callee.end = self.now;
                     callee.has_failed_call = true;
@@ -114,7 +119,7 @@ impl Outages {
                 current.end = self.now;
                 current.last_record = record.at;
                 current.last_record_t_ns = record.t_ns;
-                current.runs_raft |= record.state.is_some();
+                current.runs_raft |= is_raft(record);
                 current.has_failed_call = false;
             }
             _ => incarnations.push(Incarnation {
@@ -122,7 +127,7 @@ impl Outages {
                 end: self.now,
                 last_record: record.at,
                 last_record_t_ns: record.t_ns,
-                runs_raft: record.state.is_some(),
+                runs_raft: is_raft(record),
                 has_failed_call: false,
             }),
         }
@@ -141,7 +146,8 @@ impl Outages {
                 let Incarnation { end, last_record: last, last_record_t_ns: t_ns, .. } =
                     *incarnation;
                 let deadline = end.plus_ns(MAX_STOP_SPREAD_NS);
-                let fell_silent = !incarnation.may_be_idle() && self.now > deadline;
+                let fell_silent =
+                    !incarnation.may_be_idle(self.has_heartbeats) && self.now > deadline;
                 let is_crash = match incarnations.get(index + 1) {
                     Some(next) => self.others_go_on(server, end, deadline.min(next.start)),
                     None if self.is_real_cluster && fell_silent => {
@@ -162,7 +168,7 @@ impl Outages {
             let Some(running) = incarnations[..started].last() else { continue };
             // Count a server as running if it may just be idle and does not restart later.
             let restarts_later = started < incarnations.len();
-            let may_be_idle = running.may_be_idle() && !restarts_later;
+            let may_be_idle = running.may_be_idle(self.has_heartbeats) && !restarts_later;
             if *other != server && (running.end > until || may_be_idle) {
                 return true;
             }

@@ -11,7 +11,7 @@ use tracecheck_schema::{EntryId, Event, Index, Node, Record, Stamp, Term};
 pub(crate) type Runs = Vec<(Index, Term)>;
 
 /// The terms of the entries in one server's log.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogTerms {
     pub(crate) runs: Runs,
     pub(crate) last: Index,
@@ -88,6 +88,11 @@ impl Overwrite {
 }
 
 impl LogTerms {
+    /// Returns a log of which only the last entry is known.
+    pub(crate) fn ending_with(last: Index, term: Term) -> LogTerms {
+        LogTerms { runs: if last > 0 { vec![(last, term)] } else { Vec::new() }, last }
+    }
+
     /// Applies the server's next record, and returns the entries that it removes.
     pub(crate) fn observe(&mut self, record: &Record) -> Option<Overwrite> {
         match &record.event {
@@ -123,11 +128,12 @@ impl LogTerms {
     }
 
     /// Returns what a write of these entries at index `from` removes. An entry that is written
-    /// again with the same term is not removed (Log Matching, §5.3).
+    /// again with the same term is not removed (Log Matching, §5.3), and an unknown term may be
+    /// the same.
     fn removed_by(&self, from: Index, entries: &[EntryId]) -> Option<Overwrite> {
-        let unchanged = entries
-            .iter()
-            .take_while(|EntryId(index, term, _)| self.term_at(*index) == Some(*term));
+        let unchanged = entries.iter().take_while(|EntryId(index, term, _)| {
+            self.term_at(*index).is_some_and(|old| old == *term || old == 0)
+        });
         let first = from.saturating_add(unchanged.count() as Index);
         if first > self.last {
             return None;

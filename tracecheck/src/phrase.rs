@@ -37,12 +37,6 @@ pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
         Event::VoteConfirm { candidate_server_id, term, .. } => {
             format!("votes for {candidate_server_id} t{term}")
         }
-        // Without the voter's state, nothing could have found a reason.
-        Event::VoteReject { candidate_server_id, term, reason: None, .. }
-            if record.state.is_none() =>
-        {
-            format!("refuses to vote for {candidate_server_id} t{term}")
-        }
         Event::VoteReject { candidate_server_id, term, reason, .. } => {
             format!("refuses to vote for {candidate_server_id} t{term}{}", format_reason(*reason))
         }
@@ -336,6 +330,9 @@ fn network_phrase(event: &Event) -> String {
         Event::Pause { .. } => "✗ paused".to_owned(),
         Event::Resume { .. } => "resumed".to_owned(),
         Event::Crash { .. } => "✗ crash".to_owned(),
+        Event::Printed { line, .. } if crate::nemesis::action(event).is_some() => {
+            escape_control(line)
+        }
         Event::Printed { line, .. } => format!("prints: {}", escape_control(line)),
         Event::RunFailed { why } => format!("✗ run failed: {}", escape_control(&why.sentence)),
         Event::RunEnd { records, completed: true } => format!("run ends after {records} records"),

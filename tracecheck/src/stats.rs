@@ -2,10 +2,14 @@
 //!
 //! Memory use grows with the number of elections, not with the number of records.
 
+use crate::attempts::{Attempts, Phase};
+use crate::leaders::{Leaders, Leadership};
 use crate::outages::Outage;
+use crate::recording::Recording;
 use std::collections::BTreeMap;
 use tracecheck_schema::{
-    Action, Event, Header, Index, Kind, KvKind, KvOutcome, Node, Record, Server, Term, Trace,
+    Action, Event, GroupId, Header, Index, Kind, KvKind, KvOutcome, Node, Record, Server, Term,
+    Trace,
 };
 
 /// Statistics for one run.
@@ -50,6 +54,11 @@ pub struct Stats {
     commit_gap: Gap,
     /// The number of crashes among the outages.
     unrecorded_crashes: u64,
+    /// The highest committed index of each group.
+    committed_by_group: BTreeMap<Option<GroupId>, Index>,
+    recording: Recording,
+    leaderships: Leaders,
+    candidacies: Attempts,
 }
 
 /// The period during which a server was the leader of a term.
@@ -63,6 +72,14 @@ pub struct Reign {
     pub from_ns: u64,
     /// The end, or `None` if the server was still the leader when the run ended.
     pub until_ns: Option<u64>,
+}
+
+impl Reign {
+    fn of(leadership: &Leadership) -> Reign {
+        let Leadership { server, term, from, end, .. } = *leadership;
+        let until_ns = end.map(|end| end.at.t_ns.max(from.t_ns));
+        Reign { server, term, from_ns: from.t_ns, until_ns }
+    }
 }
 
 /// Client operation counts.
@@ -97,6 +114,10 @@ impl Stats {
     /// Creates empty statistics.
     pub fn new(header: Header) -> Stats {
         Stats {
+            committed_by_group: BTreeMap::new(),
+            recording: Recording::new(&header),
+            leaderships: Leaders::new(&header),
+            candidacies: Attempts::new(&header),
             header,
             records: 0,
             end_ns: 0,
@@ -128,32 +149,46 @@ impl Stats {
         if let Some(state) = record.state {
             self.highest_term = self.highest_term.max(state.term);
         }
+        self.recording.observe(record);
+        self.follow_elections(record);
         self.count(record);
+    }
+
+    fn follow_elections(&mut self, record: &Record) {
+        let position = usize::try_from(self.records).unwrap_or(usize::MAX);
+        if let Some(attempt) = self.candidacies.observe(position, record)
+            && attempt.phase == Phase::Election
+        {
+            self.attempts += 1;
+            self.highest_term = self.highest_term.max(attempt.term);
+        }
+
+        // Copy only what this record can have changed.
+        let unsettled: Vec<usize> = self.leaderships.unsettled().collect();
+        self.leaderships.observe(position, record);
+        let all = self.leaderships.all();
+        self.leaders.extend(all.iter().skip(self.leaders.len()).map(Reign::of));
+        for index in unsettled {
+            self.leaders[index] = Reign::of(&all[index]);
+        }
+    }
+
+    /// Whether the trace shows when the reign at this index of `leaders` ended, or that it did not.
+    /// Other recorders need not record that a leader steps down.
+    pub fn is_end_known(&self, index: usize) -> bool {
+        match self.leaderships.all().get(index).and_then(|leadership| leadership.end) {
+            Some(end) => self.leaderships.is_exact(end, &self.recording),
+            None => self.header.is_from_kit(),
+        }
     }
 
     fn count(&mut self, record: &Record) {
         let server = record.server();
         match record.event {
-            Event::Proposal { term, .. } => {
-                self.attempts += 1;
-                self.highest_term = self.highest_term.max(term);
+            Event::CoordCommit { index, .. } => {
+                let group = server.and_then(|server| self.leaderships.group(server));
+                self.commit(group, index, record.t_ns);
             }
-            Event::CoordElected { server_id, term } => {
-                self.highest_term = self.highest_term.max(term);
-                self.end_reign(server_id, record.t_ns);
-                self.leaders.push(Reign {
-                    server: server_id,
-                    term,
-                    from_ns: record.t_ns,
-                    until_ns: None,
-                });
-            }
-            Event::CoordStepDown { server_id, .. }
-            | Event::Crash { server_id }
-            | Event::Pause { server_id }
-            | Event::Resume { server_id }
-            | Event::ServerStart { server_id } => self.end_reign(server_id, record.t_ns),
-            Event::CoordCommit { index, .. } => self.commit(index, record.t_ns),
             Event::Apply { index, .. } => {
                 if let Some(server) = server {
                     let (last_applied, count) = self.applied.entry(server).or_default();
@@ -184,22 +219,15 @@ impl Stats {
         }
     }
 
-    fn end_reign(&mut self, server: Server, t_ns: u64) {
-        let latest = self.leaders.iter_mut().rev().find(|reign| reign.server == server);
-        if let Some(reign) = latest
-            && reign.until_ns.is_none()
-        {
-            reign.until_ns = Some(t_ns.max(reign.from_ns));
-        }
-    }
-
-    /// Counts a commit only if its index is higher than all previous ones, because a new
-    /// coordinator may commit old indexes again.
-    fn commit(&mut self, index: Index, t_ns: u64) {
-        if index <= self.committed {
+    /// Counts a commit only if its index is higher than all previous ones of its group, because a
+    /// new coordinator may commit old indexes again.
+    fn commit(&mut self, group: Option<GroupId>, index: Index, t_ns: u64) {
+        let highest = self.committed_by_group.entry(group).or_default();
+        if index <= *highest {
             return;
         }
-        self.committed = index;
+        *highest = index;
+        self.committed = self.committed.max(index);
         self.commits += 1;
         self.commit_gap = longer_gap(self.commit_gap, (self.last_commit_ns, t_ns));
         self.last_commit_ns = self.last_commit_ns.max(t_ns);
@@ -208,6 +236,11 @@ impl Stats {
     /// Returns the number of events with this action.
     pub fn count_of(&self, action: Action) -> u64 {
         self.actions.get(action.name()).copied().unwrap_or(0)
+    }
+
+    /// Returns the number of elections that were won. A leader may be older than the trace.
+    pub fn wins(&self) -> u64 {
+        self.count_of(Action::CoordElected).max(self.count_of(Action::ProposalAccepted))
     }
 
     /// Returns the number of events in this family.
@@ -221,11 +254,8 @@ impl Stats {
         if outage.is_crash {
             self.unrecorded_crashes += 1;
         }
-        for reign in self.leaders.iter_mut().filter(|reign| reign.server == outage.server) {
-            if (reign.from_ns..reign.until_ns.unwrap_or(u64::MAX)).contains(&outage.t_ns) {
-                reign.until_ns = Some(outage.t_ns);
-            }
-        }
+        self.leaderships.add_outage(outage.server, outage.t_ns);
+        self.leaders = self.leaderships.all().iter().map(Reign::of).collect();
     }
 
     /// Returns the number of crashes, including those among the outages.

@@ -8,7 +8,7 @@ use tracecheck_rules::Rule;
 use tracecheck_rules::recorded::{rules_event, settled_event};
 
 /// Runs a command on a trace, and returns its output with single spaces.
-fn ask(script: &Script, command: &str, options: &[&str]) -> String {
+pub(crate) fn ask(script: &Script, command: &str, options: &[&str]) -> String {
     let cli = Cli::new();
     let output = cli.run(&[&[command, &cli.file("run.jsonl", script.text())], options].concat());
     assert_eq!(output.err, "");
@@ -16,7 +16,7 @@ fn ask(script: &Script, command: &str, options: &[&str]) -> String {
 }
 
 #[track_caller]
-fn assert_says(text: &str, parts: &[&str]) {
+pub(crate) fn assert_says(text: &str, parts: &[&str]) {
     let mut rest = text;
     for part in parts {
         let found = rest.split_once(part);

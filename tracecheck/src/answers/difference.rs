@@ -1,7 +1,9 @@
 //! Where do two runs differ?
 
-use super::{Answer, Inquiry, Line};
-use crate::messages::Heartbeats;
+use super::answer::{Answer, Line};
+use super::inquiry::Inquiry;
+use crate::messages::{Heartbeats, steps};
+use indexmap::{IndexMap, IndexSet};
 use tracecheck_judge::wording::{escape_control, pluralize};
 use tracecheck_schema::{Event, Node, Record};
 
@@ -188,7 +190,10 @@ impl Inquiry<'_> {
         let mut changes = Vec::new();
         let old_fields = self.all_fields(old);
         let new_fields = self.all_fields(new);
-        for ((field, old_value), (_, new_value)) in old_fields.iter().zip(&new_fields) {
+        let fields: IndexSet<&String> = old_fields.keys().chain(new_fields.keys()).collect();
+        for field in fields {
+            let old_value = old_fields.get(field).map_or("absent", String::as_str);
+            let new_value = new_fields.get(field).map_or("absent", String::as_str);
             if old_value != new_value {
                 changes.push(format!(
                     "{field} is {old_value} in {old_name} and {new_value} in {new_name}"
@@ -207,7 +212,7 @@ impl Inquiry<'_> {
     }
 
     /// Returns the names and values of the fields of a record's body and state, and of its cause.
-    fn all_fields(&self, record: &Record) -> Vec<(String, String)> {
+    fn all_fields(&self, record: &Record) -> IndexMap<String, String> {
         let mut fields = crate::fields::describe(&record.event, &self.subjects);
         let cause = record.cause.map_or("none".to_owned(), |cause| cause.to_string());
         fields.push(("the cause".to_owned(), cause));
@@ -216,7 +221,7 @@ impl Inquiry<'_> {
                 fields.push((format!("the server's {name}"), crate::fields::format_value(value)));
             }
         }
-        fields
+        fields.into_iter().collect()
     }
 
     /// Lists the first different event, and the following ones except heartbeats.
@@ -244,8 +249,9 @@ impl Inquiry<'_> {
     pub(crate) fn heartbeats(&self) -> Vec<bool> {
         let mut heartbeats = Heartbeats::default();
         let mut marks = vec![false; self.records.len()];
+        let steps = steps(self.header, self.records);
         for (position, record) in self.records.iter().enumerate() {
-            heartbeats.mark(position, record, self.causes[position], &mut marks);
+            heartbeats.mark(position, record, steps[position], self.causes[position], &mut marks);
         }
         marks
     }

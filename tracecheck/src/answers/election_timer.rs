@@ -1,6 +1,7 @@
 //! Why did a server's election timer not fire?
 
-use super::{Inquiry, Line};
+use super::answer::Line;
+use super::inquiry::Inquiry;
 use tracecheck_judge::wording::pluralize;
 use tracecheck_schema::{Event, Kind, Role, Server, Term, Timer};
 
@@ -18,7 +19,7 @@ impl Inquiry<'_> {
     /// Says what a server's election timer did from position `since` on.
     pub(super) fn describe_timer(&self, server: Server, since: usize) -> String {
         let period = match since {
-            0 => "in this trace".to_owned(),
+            0 => format!("in this {}", self.extent()),
             _ => format!("after {}", self.time(since)),
         };
         let own = self.records[since..].iter().filter(|record| record.server() == Some(server));

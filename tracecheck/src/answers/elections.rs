@@ -1,16 +1,21 @@
 //! Why did a server not become the leader?
 
-use super::attempts::{Attempt, End, Ending, Phase};
+use super::answer::{Answer, Line, format_terms};
+use super::fault_periods::Fault;
+use super::inquiry::Inquiry;
 use super::responses::Voters;
 use super::timeline::{Bar, BarKind};
-use super::{Answer, Inquiry, Line};
+use crate::attempts::{Attempt, End, Ending, Phase};
+use crate::recording::is_raft;
 use indexmap::IndexMap;
 use std::collections::BTreeSet;
 use tracecheck_judge::wording::{join_and, pluralize};
-use tracecheck_schema::{Event, Server, Term};
+use tracecheck_schema::{Action, Event, Server, Term};
 
 /// A shorter time without a leader is just an election. The labs' longest timeout is 600 ms.
 const MIN_STALL_NS: u64 = 1_000_000_000;
+
+const NO_ATTEMPTS: &str = "The trace may not record all attempts.";
 
 /// Attempts of one server with the same outcome, between which no leader was elected. They are
 /// folded into one line of the answer.
@@ -18,6 +23,8 @@ struct Fold<'a> {
     attempts: Vec<&'a Attempt>,
     /// What the voters did in the first attempt.
     responses: Vec<Voters>,
+    /// Whether any request of the first attempt arrived.
+    reached_voter: bool,
 }
 
 /// What the attempts of a fold have in common.
@@ -34,18 +41,12 @@ impl Fold<'_> {
     fn candidate(&self) -> Server {
         self.attempts[0].candidate
     }
-
-    /// Whether any request of the first attempt arrived.
-    fn reached_voter(&self) -> bool {
-        let mut exchanges = self.attempts[0].exchanges.iter();
-        exchanges.any(|exchange| exchange.received.is_some() || exchange.decision.is_some())
-    }
 }
 
 impl Inquiry<'_> {
     /// Returns the servers that run Raft.
     pub fn raft_servers(&self) -> Vec<Server> {
-        let records = self.records.iter().filter(|record| super::timeline::is_raft(record));
+        let records = self.records.iter().filter(|record| is_raft(record));
         let servers: BTreeSet<Server> = records.filter_map(|record| record.server()).collect();
         servers.into_iter().collect()
     }
@@ -74,7 +75,13 @@ impl Inquiry<'_> {
         }
 
         let failures = pluralize(failed_attempts, "attempt");
-        let conclusion = match (&won_terms[..], failed_attempts) {
+        let mut conclusion = match (&won_terms[..], failed_attempts) {
+            ([], _) if !self.records_attempts() => {
+                format!("{server} has no recorded win. {NO_ATTEMPTS}")
+            }
+            _ if !self.records_attempts() => {
+                format!("{server} won {}. {NO_ATTEMPTS}", format_terms(&won_terms))
+            }
             ([], 0) => {
                 format!("{server} never asked for votes. {}", self.describe_timer(server, 0))
             }
@@ -82,12 +89,28 @@ impl Inquiry<'_> {
             (_, 0) => format!("{server} won {}, and lost no attempt.", format_terms(&won_terms)),
             _ => format!("{server} won {}; {failures} did not succeed.", format_terms(&won_terms)),
         };
+        if self.background.is_partial {
+            conclusion.insert_str(0, "In the events on this page, ");
+        }
         Answer { title: format!("Elections of {server}"), conclusion, lines }
+    }
+
+    /// Whether the trace shows the start of every attempt.
+    fn records_attempts(&self) -> bool {
+        let has_any = |actions: &[Action]| actions.iter().any(|action| self.records_all(*action));
+        if self.records_all(Action::PreVoteRequest) {
+            return has_any(&[Action::Proposal, Action::VoteRequest]) || self.victories.is_empty();
+        }
+        has_any(&[Action::Proposal, Action::VoteRequest])
+            && !has_any(&[Action::PreVoteConfirm, Action::PreVoteReject])
     }
 
     /// If the run ends with a long time without a leader, or never had one, says since when, and
     /// what stood in the way. Ignores a cluster whose servers are all down.
     pub fn missing_leader(&self) -> Option<String> {
+        if self.background.is_partial {
+            return None;
+        }
         let bars = self.leadership_bars();
         for gap in bars.iter().filter(|bar| bar.kind == BarKind::NoLeader && bar.to.is_none()) {
             let had_leader =
@@ -122,6 +145,10 @@ impl Inquiry<'_> {
     /// Describes the most frequent attempt of these servers from position `since` on. If that
     /// reached no voter while most servers did not even try, describes their timers instead.
     fn describe_obstacle(&self, servers: &[Server], since: usize) -> String {
+        if !self.records_attempts() {
+            return NO_ATTEMPTS.to_owned();
+        }
+
         // Go backwards, so that `max_by_key` prefers the lowest server if folds are equal.
         let mut folds = Vec::new();
         let mut idle = Vec::new();
@@ -134,8 +161,8 @@ impl Inquiry<'_> {
         }
 
         let most_are_idle = idle.len() * 2 > servers.len();
-        match folds.iter().max_by_key(|fold| (fold.reached_voter(), fold.attempts.len())) {
-            Some(fold) if fold.reached_voter() || !most_are_idle => {
+        match folds.iter().max_by_key(|fold| (fold.reached_voter, fold.attempts.len())) {
+            Some(fold) if fold.reached_voter || !most_are_idle => {
                 self.describe_failed_attempts(fold, &folds)
             }
             _ => {
@@ -162,7 +189,7 @@ impl Inquiry<'_> {
 
     fn is_running_at_end(&self, server: Server) -> bool {
         let mut faults = self.faults.iter().filter(|period| period.server == server);
-        !faults.any(|period| period.to.is_none() && period.fault != super::Fault::Cut)
+        !faults.any(|period| period.to.is_none() && period.fault != Fault::Cut)
     }
 
     /// Folds a server's attempts from position `since` on. A pre-vote that passes is left out,
@@ -184,7 +211,10 @@ impl Inquiry<'_> {
             let responses = self.responses(attempt);
             let labels = responses.iter().map(Voters::label).collect();
             let key = FoldKey { wins, phase: attempt.phase, outcome, responses: labels };
-            let fold = folds.entry(key).or_insert(Fold { attempts: Vec::new(), responses });
+            let mut exchanges = self.exchanges.of(attempt);
+            let reached_voter = exchanges.any(|it| it.received.is_some() || it.decision.is_some());
+            let fold =
+                folds.entry(key).or_insert(Fold { attempts: Vec::new(), responses, reached_voter });
             fold.attempts.push(attempt);
         }
         folds.into_values().collect()
@@ -237,24 +267,26 @@ impl Inquiry<'_> {
     /// Says how an attempt ended and, unless it was won, how many votes the candidate had.
     fn describe_outcome(&self, attempt: &Attempt, end_terms: &[Term]) -> String {
         let ending = match attempt.end {
-            None => "was still waiting when the trace ended".to_owned(),
+            None => format!("was still waiting when the {} ended", self.extent()),
             Some(End { position, ending }) => match ending {
                 Ending::Won | Ending::Passed => return "won".to_owned(),
                 Ending::TimedOut => "timed out".to_owned(),
                 Ending::Repeated => "started over".to_owned(),
                 Ending::Followed(leader) => self.describe_step_down(position, leader, end_terms),
                 Ending::Stopped => "went down".to_owned(),
+                Ending::GaveUp => "gave up; the trace does not show why".to_owned(),
+                Ending::Unknown => {
+                    return "did not win; the trace does not show how it ended".to_owned();
+                }
             },
         };
 
-        // Without records of messages, nothing shows which votes the candidate had received.
         let voters = self.voters(attempt.candidate, attempt.start);
-        let has_messages = attempt.exchanges.iter().any(|exchange| exchange.sent.is_some());
-        if voters.is_empty() || !has_messages || self.is_played_by_test(attempt.candidate) {
+        if voters.is_empty() || !self.shows_votes(attempt) {
             return ending;
         }
 
-        let votes = voters.iter().filter(|voter| has_vote_of(attempt, **voter)).count();
+        let votes = voters.iter().filter(|voter| self.has_vote_of(attempt, **voter)).count();
         let quorum = voters.len() / 2 + 1;
         if votes >= quorum {
             format!("{ending}, although it had {votes} of {} votes, a majority", voters.len())
@@ -262,13 +294,27 @@ impl Inquiry<'_> {
             format!("{ending}, with {votes} of the {quorum} votes that it needed")
         }
     }
-}
 
-/// Whether the candidate had this server's vote when the attempt ended.
-fn has_vote_of(attempt: &Attempt, voter: Server) -> bool {
-    match attempt.best_exchange(voter) {
-        Some(exchange) => attempt.counts(exchange),
-        None => voter == attempt.candidate && attempt.has_own_vote,
+    /// Whether the trace shows which votes the candidate had received.
+    fn shows_votes(&self, attempt: &Attempt) -> bool {
+        let exchanges = || self.exchanges.of(attempt);
+        self.background.recording.links(Action::Recv)
+            && (self.header.is_from_kit() || self.has_vote_of(attempt, attempt.candidate))
+            && !self.is_played_by_test(attempt.candidate)
+            && exchanges().any(|it| it.sent.is_some())
+            && exchanges().all(|it| it.reply_received.is_none() || it.decision.is_some())
+    }
+
+    /// Whether the candidate had this server's vote when the attempt ended.
+    fn has_vote_of(&self, attempt: &Attempt, voter: Server) -> bool {
+        let exchange = self.exchanges.best(attempt, voter);
+        if voter != attempt.candidate {
+            return exchange.is_some_and(|exchange| exchange.counts_for(attempt));
+        }
+        let state = self.records[attempt.start].state;
+        attempt.phase == Phase::PreVote
+            || state.is_some_and(|state| state.voted_for == Some(voter))
+            || exchange.is_some_and(|exchange| exchange.is_granted())
     }
 }
 
@@ -282,26 +328,5 @@ fn name_attempts(fold: &Fold<'_>) -> String {
     match fold.attempts.len() {
         1 => format!("{noun} for {}", format_terms(&terms)),
         count => format!("{count} {noun}s for {}", format_terms(&terms)),
-    }
-}
-
-/// Formats ascending terms: `term 3`, `terms 3 and 5`, `terms 3–9`.
-pub(super) fn format_terms(terms: &[Term]) -> String {
-    const MAX_RANGES: usize = 6;
-
-    let terms = Vec::from_iter(BTreeSet::from_iter(terms.iter().copied()));
-    let mut ranges = Vec::new();
-    for range in terms.chunk_by(|term, next| *term + 1 == *next) {
-        ranges.push(match range {
-            [first, .., last] => format!("{first}–{last}"),
-            _ => range[0].to_string(),
-        });
-    }
-    match terms[..] {
-        [term] => format!("term {term}"),
-        [first, .., last] if ranges.len() > MAX_RANGES => {
-            format!("{} terms from {first} to {last}", terms.len())
-        }
-        _ => format!("terms {}", join_and(&ranges)),
     }
 }

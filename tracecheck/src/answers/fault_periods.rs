@@ -162,9 +162,9 @@ impl Faults {
     /// Ends a server's current period of this kind, if it has one.
     fn end(&mut self, now: Moment, server: Server, fault: Fault) {
         let Some(period) = self.current.remove(&(server, fault)) else { return };
-        // Drop a period that took no time, or that is over by the first record. Records before
-        // the first one also have index 0.
-        if period.start_ns != now.t_ns && now.index > 0 {
+        // Drop a cut or a pause that took no time, and any period that is over by the first record.
+        // Records before the first one also have index 0.
+        if (period.start_ns != now.t_ns || fault == Fault::Down) && now.index > 0 {
             self.ended.push(FaultPeriod { to: Some(now.index), ..period });
         }
     }

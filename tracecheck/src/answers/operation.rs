@@ -1,10 +1,13 @@
 //! What happened to an operation?
 
-use super::{Answer, Inquiry, Line};
+use super::answer::{Answer, Line};
+use super::inquiry::Inquiry;
 use indexmap::IndexMap;
 use std::collections::BTreeMap;
 use tracecheck_judge::wording::{ellipsize, escape_control, join_and, pluralize, role_name};
-use tracecheck_schema::{EntryId, Event, GroupId, Index, KvKind, KvOutcome, Node, Op, Role, Term};
+use tracecheck_schema::{
+    Action, EntryId, Event, GroupId, Index, KvKind, KvOutcome, Node, Op, Role, Term,
+};
 
 /// The maximum length of a call or an outcome, in characters.
 const MAX_TEXT_CHARS: usize = 50;
@@ -206,7 +209,7 @@ impl Inquiry<'_> {
     }
 
     fn is_write_in_raft(&self, op: Op) -> bool {
-        self.has_states && self.subjects.call(op).is_some_and(|call| !call.is_get())
+        self.has_states() && self.subjects.call(op).is_some_and(|call| !call.is_get())
     }
 
     /// Returns the position of an operation's invocation, or else of its first record.
@@ -246,8 +249,9 @@ impl Inquiry<'_> {
         let is_invoked = matches!(self.records[start].event, Event::Invoke { .. });
         let Some(Completion { position: end, outcome }) = self.completion(op) else {
             let waited = self.format_duration(self.elapsed(start, self.records.len() - 1));
-            let state = if is_invoked { "has not returned" } else { "has no recorded result" };
-            return format!("It {state} when the trace ends, {waited} later.");
+            let is_pending = is_invoked && self.records_all(Action::Return);
+            let state = if is_pending { "has not returned" } else { "has no recorded result" };
+            return format!("It {state} when the {} ends, {waited} later.", self.extent());
         };
 
         let latency = self.format_duration(self.elapsed(start, end));
@@ -336,7 +340,7 @@ impl Inquiry<'_> {
 
     /// Returns the role of a record's server, to follow its name: `, a follower in term 2,`.
     fn describe_role(&self, position: usize) -> String {
-        if !self.has_states {
+        if !self.has_states() || !self.records_all(Action::Recv) {
             return String::new();
         }
         let at = self.records[position].at;
@@ -425,7 +429,9 @@ impl Inquiry<'_> {
 
         let name = format!("Its entry {index} of term {term}");
         if let Some(position) = entry.committed {
-            return format!("{name} was committed at {}.", self.time(position));
+            // A follower learns of a commit only later.
+            let when = if self.records_all(Action::CoordCommit) { "at" } else { "by" };
+            return format!("{name} was committed {when} {}.", self.time(position));
         }
 
         // Only the commit of another entry at its index proves that it will never be committed.
@@ -474,7 +480,8 @@ impl Inquiry<'_> {
         let EntryKey { index, term, .. } = key;
         let group = self.group(*entry.writes.keys().next()?);
         self.records.iter().position(|record| match record.event {
-            Event::CoordCommit { index: other, entry_term, .. } => {
+            Event::CoordCommit { index: other, entry_term, .. }
+            | Event::ServerCommit { index: other, entry_term, .. } => {
                 other == index && entry_term != term && self.group(record.at.node) == group
             }
             _ => false,

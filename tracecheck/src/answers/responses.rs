@@ -1,7 +1,8 @@
 //! How did the voters respond to an attempt to become the leader?
 
-use super::Inquiry;
-use super::attempts::{Attempt, Decision, Ending, Exchange, Phase};
+use super::exchanges::{Decision, Exchange};
+use super::inquiry::Inquiry;
+use crate::attempts::{Attempt, Ending, Phase};
 use indexmap::IndexMap;
 use std::collections::BTreeSet;
 use tracecheck_judge::wording::{describe_log_end, join_and};
@@ -79,12 +80,12 @@ impl Inquiry<'_> {
     /// Groups the other voters by their response to an attempt.
     pub(super) fn responses(&self, attempt: &Attempt) -> Vec<Voters> {
         let mut voters = BTreeSet::from_iter(self.voters(attempt.candidate, attempt.start));
-        voters.extend(attempt.exchanges.iter().map(|exchange| &exchange.voter));
+        voters.extend(self.exchanges.of(attempt).map(|exchange| &exchange.voter));
         voters.remove(&attempt.candidate);
 
         let mut alike: IndexMap<Response, Voters> = IndexMap::new();
         for voter in voters {
-            let Evidence { position, response } = match attempt.best_exchange(*voter) {
+            let Evidence { position, response } = match self.exchanges.best(attempt, *voter) {
                 Some(exchange) => self.response(attempt, exchange),
                 None => Evidence { position: attempt.start, response: Response::NotAsked },
             };
@@ -97,9 +98,12 @@ impl Inquiry<'_> {
 
     /// Finds out how far a request got.
     fn response(&self, attempt: &Attempt, exchange: &Exchange) -> Evidence {
+        // A recorder that writes the request's Send also writes the reply's.
+        let is_unanswered = exchange.sent.is_some() && exchange.reply_sent.is_none();
         let Some(Decision { position: decided, is_granted }) = exchange.decision else {
             if let Some(received) = exchange.received {
-                return Evidence { position: received, response: Response::Ignored };
+                let response = if is_unanswered { Response::Ignored } else { Response::Unknown };
+                return Evidence { position: received, response };
             }
             let sent = exchange.sent.unwrap_or(attempt.start);
             let response = match self.describe_loss(sent, exchange.voter.into()) {
@@ -119,7 +123,7 @@ impl Inquiry<'_> {
         let mut position = decided;
         let problem = if let Some(loss) = loss {
             Some(format!("the reply {loss}"))
-        } else if exchange.received.is_some() && exchange.reply_sent.is_none() {
+        } else if exchange.received.is_some() && is_unanswered {
             Some("no reply was sent".to_owned())
         } else if exchange.received.is_some_and(is_late) {
             Some("the request arrived after the attempt had ended".to_owned())

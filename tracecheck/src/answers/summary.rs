@@ -1,7 +1,8 @@
 //! What happened in this run?
 
+use super::answer::{Answer, Line};
+use super::inquiry::Inquiry;
 use super::timeline::{Bar, BarKind};
-use super::{Answer, Inquiry, Line};
 use indexmap::IndexMap;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +56,11 @@ impl Inquiry<'_> {
             if let Some(longest) = gaps.iter().max_by_key(|gap| self.length(gap)) {
                 let length = self.format_duration(self.length(longest));
                 let start = self.time(longest.from);
-                sentences.push(format!("The longest time without one was {length}, from {start}."));
+                let is_exact = leaders.iter().all(|bar| bar.caveat.is_none());
+                let known = if is_exact { "" } else { " known" };
+                sentences.push(format!(
+                    "The longest{known} time without one was {length}, from {start}."
+                ));
             }
         }
         if let Some(stall) = self.missing_leader() {
@@ -78,7 +83,14 @@ impl Inquiry<'_> {
         let mut lines = Vec::new();
         for SharedFault { bar, servers } in faults.values() {
             let names: Vec<String> = servers.iter().map(Server::to_string).collect();
-            lines.push(self.bar_line(bar, &format!("{}: {}", join_and(&names), bar.label)));
+            let subject = if names.is_empty() { bar.row.clone() } else { join_and(&names) };
+            let label = format!("{subject}: {}", bar.label);
+            let is_instant = bar.to == Some(bar.from);
+            lines.push(if is_instant {
+                self.line(bar.from, label)
+            } else {
+                self.bar_line(bar, &label)
+            });
         }
 
         let is_loss = |event: &Event| matches!(event, Event::Lost { .. } | Event::RpcLost { .. });
@@ -88,7 +100,11 @@ impl Inquiry<'_> {
         }
         let conclusion = match losses {
             0 => String::new(),
-            _ => format!("The trace records {}.", pluralize(losses as u64, "lost message")),
+            _ => format!(
+                "The {} records {}.",
+                self.extent(),
+                pluralize(losses as u64, "lost message")
+            ),
         };
         Some(Answer { title: "Faults".to_owned(), conclusion, lines })
     }
@@ -198,7 +214,11 @@ impl Inquiry<'_> {
 
     fn bar_line(&self, bar: &Bar, label: &str) -> Line {
         let length = self.format_duration(self.length(bar));
-        let end = if bar.to.is_none() { ", until the trace ends" } else { "" };
-        self.line(bar.from, format!("{label} ({length}{end})"))
+        let end = match (bar.to, bar.caveat) {
+            (None, None) => format!(", until the {} ends", self.extent()),
+            _ => String::new(),
+        };
+        let caveat = bar.caveat.map_or_else(String::new, |caveat| format!("; {caveat}"));
+        self.line(bar.from, format!("{label} ({length}{end}{caveat})"))
     }
 }

@@ -1,12 +1,19 @@
 //! The periods of a run: leaders, times without one, faults and operations.
 
-use super::Inquiry;
-use super::attempts::{Ending, Phase};
-use super::elections::format_terms;
+use super::answer::format_terms;
+use super::fault_periods::Fault;
+use super::inquiry::Inquiry;
 use super::operation::shorten;
+use crate::attempts::{Ending, Phase};
+use crate::leaders::{Leadership, Sign};
+use crate::nemesis;
+use crate::recording::is_raft;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use tracecheck_schema::{Event, GroupId, KvOutcome, Node, Op, Record, Role, Server, Term, Trace};
+use tracecheck_schema::{Action, Event, GroupId, KvOutcome, Node, Op, Server, Term};
+
+const NO_START: &str = "it may have begun earlier";
+const NO_END: &str = "it may have ended without a record";
 
 /// What a bar stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -32,6 +39,8 @@ pub(crate) struct Bar {
     pub(crate) to: Option<usize>,
     /// What happened, in a few words.
     pub(crate) label: String,
+    /// Why its length is uncertain, if it is.
+    pub(crate) caveat: Option<&'static str>,
     /// The server that leads or has the fault.
     pub(crate) server: Option<Server>,
     /// The leader's term, or 0.
@@ -42,114 +51,62 @@ pub(crate) struct Bar {
 
 impl Bar {
     fn new(kind: BarKind, row: String, from: usize, label: String) -> Bar {
-        Bar { kind, row, from, to: None, label, server: None, term: 0, op: None, group: None }
-    }
-}
-
-/// Whether a record shows that its server runs Raft.
-pub(super) fn is_raft(record: &Record) -> bool {
-    record.state.is_some() || record.event.action().trace() == Trace::Etrace
-}
-
-/// The leaders of one Raft cluster.
-#[derive(Default)]
-struct Leadership {
-    group: Option<GroupId>,
-    bars: Vec<Bar>,
-    /// The bar of each server that considers itself the leader.
-    leaders: BTreeMap<Server, usize>,
-    /// The bar of the current time without a leader.
-    gap: Option<usize>,
-}
-
-impl Leadership {
-    /// Notes the term that a server leads from this position on, if any.
-    fn set(&mut self, server: Server, led_term: Option<Term>, position: usize) {
-        // If that is a change, end the server's current bar and begin its next one.
-        let current = self.leaders.get(&server).map(|index| self.bars[*index].term);
-        if current != led_term {
-            if let Some(index) = self.leaders.remove(&server) {
-                self.bars[index].to = Some(position);
-            }
-            if let Some(term) = led_term {
-                self.leaders.insert(server, self.bars.len());
-                let bar =
-                    self.bar(BarKind::Leader, position, format!("{server} leads term {term}"));
-                self.bars.push(Bar { server: Some(server), term, ..bar });
-            }
-        }
-
-        // Begin a gap when the last leader goes, and end it when a leader appears.
-        if self.leaders.is_empty() {
-            if self.gap.is_none() {
-                self.gap = Some(self.bars.len());
-                self.bars.push(self.bar(BarKind::NoLeader, position, "no leader".to_owned()));
-            }
-        } else if let Some(index) = self.gap.take() {
-            self.bars[index].to = Some(position);
+        Bar {
+            kind,
+            row,
+            from,
+            to: None,
+            label,
+            caveat: None,
+            server: None,
+            term: 0,
+            op: None,
+            group: None,
         }
     }
-
-    fn bar(&self, kind: BarKind, position: usize, label: String) -> Bar {
-        let row = self.group.map_or("leader".to_owned(), |group| format!("{group} leader"));
-        Bar { group: self.group, ..Bar::new(kind, row, position, label) }
-    }
 }
 
-/// What a record says about a server's leadership.
-struct Standing {
-    server: Server,
-    /// The term that the server leads; `None` if it is not the leader.
-    led_term: Option<Term>,
-}
-
-impl Standing {
-    /// Returns `None` if the record does not show whether a server leads.
-    fn of(record: &Record) -> Option<Standing> {
-        if let Event::Crash { server_id } = record.event {
-            return Some(Standing { server: server_id, led_term: None });
-        }
-        let server = record.server()?;
-        let led_term = match (&record.event, record.state) {
-            (Event::CoordElected { term, .. }, _) => Some(*term),
-            (_, Some(state)) if state.role == Role::Leader => Some(state.term),
-            (_, Some(_)) => None,
-            // Other recorders write no states, but these events also show that a server does not
-            // lead.
-            (
-                Event::ServerStart { .. } | Event::CoordStepDown { .. } | Event::Proposal { .. },
-                None,
-            ) => None,
-            (_, None) => return None,
-        };
-        Some(Standing { server, led_term })
-    }
+/// Creates a bar in the row of a group's leaders.
+fn bar_of_group(kind: BarKind, group: Option<GroupId>, from: usize, label: String) -> Bar {
+    let row = group.map_or("leader".to_owned(), |group| format!("{group} leader"));
+    Bar { group, ..Bar::new(kind, row, from, label) }
 }
 
 impl Inquiry<'_> {
     /// Returns the periods in which a server considered itself the leader, and those in which none
     /// did, by cluster and then by time.
     pub(crate) fn leadership_bars(&self) -> Vec<Bar> {
-        let mut clusters: BTreeMap<Option<GroupId>, Leadership> = BTreeMap::new();
-        for (position, record) in self.records.iter().enumerate() {
-            let Some(Standing { server, led_term }) = Standing::of(record) else { continue };
-            let group = self.group(server.into());
-            // Crashes and starts alone do not show that a group runs Raft.
-            if !is_raft(record) && !clusters.contains_key(&group) {
-                continue;
+        let mut bars = Vec::new();
+        for (group, start) in self.cluster_starts() {
+            // The gap that follows the leaders so far, unless one of them lasts to the end.
+            let gap_from =
+                |from| bar_of_group(BarKind::NoLeader, group, from, "no leader".to_owned());
+            let caveat = if self.records_all(Action::ServerStart) { None } else { Some(NO_START) };
+            let mut gap = Some(Bar { caveat, ..gap_from(start) });
+            for leadership in self.background.leaders.all().iter().filter(|it| it.group == group) {
+                let leader = self.leader_bar(leadership);
+                // Records before a page have position 0.
+                if leader.to == Some(0) {
+                    continue;
+                }
+                if let Some(gap) = &gap
+                    && gap.from < leadership.first_sign
+                {
+                    bars.push(Bar { to: Some(leadership.first_sign), ..gap.clone() });
+                }
+                gap = match (gap, leader.to) {
+                    (Some(gap), Some(to)) if gap.from <= to => {
+                        let caveat = leader.caveat.map(|_| NO_START);
+                        Some(Bar { caveat, ..gap_from(to) })
+                    }
+                    (gap, Some(_)) => gap,
+                    (_, None) => None,
+                };
+                bars.push(leader);
             }
-
-            let cluster =
-                clusters.entry(group).or_insert(Leadership { group, ..Leadership::default() });
-            cluster.set(server, led_term, position);
-            // Start a leader's bar at its CoordElected. The first record with the leader's state
-            // is only the arrival of the last vote.
-            if matches!(record.event, Event::CoordElected { .. }) {
-                cluster.bars[cluster.leaders[&server]].from = position;
-            }
+            bars.extend(gap);
         }
 
-        let mut bars: Vec<Bar> = clusters.into_values().flat_map(|cluster| cluster.bars).collect();
         for bar in bars.iter_mut().filter(|bar| bar.kind == BarKind::NoLeader) {
             let terms = self.terms_without_winner(bar);
             if !terms.is_empty() {
@@ -157,6 +114,39 @@ impl Inquiry<'_> {
             }
         }
         bars
+    }
+
+    /// Returns the position at which each Raft cluster starts.
+    fn cluster_starts(&self) -> BTreeMap<Option<GroupId>, usize> {
+        let mut first_starts = BTreeMap::new();
+        let mut clusters = BTreeMap::new();
+        for (position, record) in self.records.iter().enumerate() {
+            let group = self.group(record.at.node);
+            // Without a state, only later records show that the server which starts runs Raft.
+            if !self.has_states() && matches!(record.event, Event::ServerStart { .. }) {
+                first_starts.entry(group).or_insert(position);
+            }
+            if is_raft(record) {
+                clusters.entry(group).or_insert(*first_starts.get(&group).unwrap_or(&position));
+            }
+        }
+        clusters
+    }
+
+    fn leader_bar(&self, leadership: &Leadership) -> Bar {
+        let Leadership { server, group, term, from, end, .. } = *leadership;
+        let caveat = match end {
+            None if self.header.is_from_kit() => None,
+            None => Some(NO_END),
+            Some(end) if self.background.leaders.is_exact(end, &self.background.recording) => None,
+            Some(end) if end.sign == Sign::Successor => {
+                Some("the trace does not show when it ended")
+            }
+            Some(_) => Some("it may have ended earlier"),
+        };
+        let label = format!("{server} leads term {term}");
+        let bar = bar_of_group(BarKind::Leader, group, from.position, label);
+        Bar { to: end.map(|end| end.at.position), caveat, server: Some(server), term, ..bar }
     }
 
     /// Returns the terms whose elections began during a gap, and that no server won.
@@ -183,7 +173,18 @@ impl Inquiry<'_> {
         for period in self.faults.iter().filter(|period| period.from < self.records.len()) {
             let row = period.server.to_string();
             let bar = Bar::new(BarKind::Fault, row, period.from, period.text.clone());
-            bars.push(Bar { to: period.to, server: Some(period.server), ..bar });
+            let has_known_end = period.to.is_some()
+                || match period.fault {
+                    Fault::Down => true,
+                    Fault::Paused => self.records_all(Action::Resume),
+                    Fault::Cut => self.records_all(Action::Heal),
+                };
+            let caveat = if has_known_end { None } else { Some(NO_END) };
+            bars.push(Bar { to: period.to, caveat, server: Some(period.server), ..bar });
+        }
+        for nemesis::Period { from, to, label } in nemesis::periods(self.records) {
+            let bar = Bar::new(BarKind::Fault, "nemesis".to_owned(), from, label);
+            bars.push(Bar { to: Some(to), ..bar });
         }
         bars
     }

@@ -76,7 +76,11 @@ impl AnswerData {
         }
 
         let bars = [inquiry.leadership_bars(), inquiry.fault_bars(), inquiry.operation_bars()];
-        for Bar { kind, row, from, to, label, server, term, op, .. } in bars.into_iter().flatten() {
+        for bar in bars.into_iter().flatten() {
+            let Bar { kind, row, from, to, mut label, caveat, server, term, op, .. } = bar;
+            if let Some(caveat) = caveat {
+                label += &format!(" ({caveat})");
+            }
             let subject = op.map(|op| op.to_string()).or(server.map(|server| server.to_string()));
             let row = data.texts.intern(row);
             let label = data.texts.intern(label);

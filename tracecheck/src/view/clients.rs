@@ -9,7 +9,7 @@ use crate::linear::{self, Budget, Explanation, History, orders};
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use serde::Serialize;
-use tracecheck_schema::{Event, Op};
+use tracecheck_schema::{Event, Op, Shard, shard_of};
 
 /// The maximum number of search steps for ordering one key's operations.
 const MAX_SEARCH_STEPS: u64 = 200_000;
@@ -45,6 +45,7 @@ pub(super) struct ShownOperation {
     name: String,
     client: u32,
     key: String,
+    shard: Option<Shard>,
     call: String,
     outcome: String,
     /// The indexes of its invocation and return, if they are on the page.
@@ -105,6 +106,10 @@ impl MentionedOperations {
 }
 
 impl Clients {
+    pub(super) fn set_initial_value(&mut self, value: &str) {
+        self.history.set_initial_value(value);
+    }
+
     pub(super) fn add(&mut self, event: &Event) {
         self.record_count += 1;
         if self.is_inconsistent {
@@ -147,7 +152,8 @@ impl Clients {
         let mut note = None;
         let mut positions = Positions::default();
         if self.is_inconsistent {
-            note = Some("A result has no matching invocation, so no order is shown.".to_owned());
+            note =
+                Some("The invocations and results do not match, so no order is shown.".to_owned());
         } else if let Some(Verdict::Fail(_)) = verdict {
             if let linear::Verdict::Violation(explanation) =
                 linear::check(&self.history, Budget::default())
@@ -157,7 +163,7 @@ impl Clients {
         } else {
             (positions, note) = self.find_orders();
         }
-        if note.is_none()
+        if !self.is_inconsistent
             && let Some(Verdict::Unknown(reason)) = verdict
         {
             note = Some(format!("So far: {reason}."));
@@ -199,6 +205,7 @@ impl Clients {
         let has_returned = records.returned.is_some();
         Some(ShownOperation {
             key: operation.call.key().to_owned(),
+            shard: Some(shard_of(operation.call.key())),
             call: operation.call.to_string(),
             outcome: if has_returned { operation.outcome.to_string() } else { String::new() },
             from: index_on_page(records.invoked),
@@ -242,6 +249,7 @@ impl ShownOperation {
             name: op.to_string(),
             client: op.client_id,
             key: String::new(),
+            shard: None,
             call: String::new(),
             outcome: String::new(),
             from: None,

@@ -6,13 +6,14 @@
 use super::clients::MentionedOperations;
 use crate::answers::Inquiry;
 use crate::fields;
+use crate::messages::steps;
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 use tracecheck_judge::placement::{Placement, placement};
-use tracecheck_schema::{Node, Record, Role, Server, Stamp, State};
+use tracecheck_schema::{Header, Node, Record, Role, Server, Stamp, State};
 
 /// Distinct values, numbered in order of appearance.
 #[derive(Debug)]
@@ -120,6 +121,8 @@ pub(super) struct Columns {
     /// The operations that it refers to, as a one-based index into the `sets` of `ClientData`, or 0
     /// for none.
     about: Vec<u32>,
+    /// The distance back to the first record of its step.
+    step: Vec<usize>,
     /// 1 if it belongs to a heartbeat.
     heartbeat: Vec<u8>,
     /// Pairs of a node's number and a lane. A record that spans all lanes has none.
@@ -134,6 +137,7 @@ pub(super) struct Columns {
 
 impl Columns {
     pub(super) fn new(
+        header: &Header,
         records: &[Record],
         inquiry: &Inquiry<'_>,
         nodes: &Nodes,
@@ -171,6 +175,8 @@ impl Columns {
                 columns.jumps.push((index, inc, seq));
             }
         }
+        let steps = steps(header, records).into_iter().enumerate();
+        columns.step = steps.map(|(index, first)| index - first).collect();
         columns.heartbeat = inquiry.heartbeats().into_iter().map(u8::from).collect();
         columns
     }

@@ -27,6 +27,8 @@ pub(super) struct Data {
     kit: String,
     /// Whether a write must reach the disk before it counts.
     disks: bool,
+    /// Whether this is a run of a user's own protocol.
+    is_own_protocol: bool,
     nodes: Nodes,
     /// The original names of the nodes of a DistributedClocks log.
     names: BTreeMap<Node, String>,
@@ -89,9 +91,10 @@ impl Data {
         let records: Vec<Record> = records.into();
         let window = Window { skipped: omitted_before, count: records.len() as u64 };
         let nodes = Nodes::new(&records, &header.servers);
+        prelude.background.is_partial = omitted_before + omitted_after > 0;
         let inquiry = Inquiry::after(prelude.background, &header, &records, options.lines);
         let mut mentioned = MentionedOperations::default();
-        let mut columns = Columns::new(&records, &inquiry, &nodes, &mut mentioned);
+        let mut columns = Columns::new(&header, &records, &inquiry, &nodes, &mut mentioned);
 
         // Follow each lane's state and log, starting from what the omitted records have left.
         for (index, record) in records.iter().enumerate() {
@@ -129,7 +132,8 @@ impl Data {
             // A string, because seeds can exceed JavaScript's safe integer range.
             seed: seed.map(|seed| seed.to_string()),
             kit: header.kit.clone(),
-            disks: header.durability == Durability::Real,
+            disks: header.durability == Durability::Real && inquiry.records_all(Action::Durable),
+            is_own_protocol: records.iter().any(protocol::is_from_own_protocol),
             scripted,
             left_out: (omitted_before, omitted_after),
             cut: cut.map(str::to_owned),

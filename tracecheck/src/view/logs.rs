@@ -9,13 +9,15 @@ use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
-use tracecheck_schema::{Event, Index, Record, Server};
+use tracecheck_schema::{Event, Header, Index, Record, Server};
 
 /// The logs of all servers.
 #[derive(Default)]
 pub(super) struct Logs {
     servers: BTreeMap<Server, Log>,
     runs: IndexSet<Runs, FxBuildHasher>,
+    /// Whether the trace is known to record writes. Until then, only states show the logs.
+    has_writes: bool,
 }
 
 /// One server's log and its changes.
@@ -79,11 +81,23 @@ impl Log {
 }
 
 impl Logs {
+    pub(super) fn new(header: &Header) -> Logs {
+        Logs { has_writes: header.is_from_kit(), ..Logs::default() }
+    }
+
     /// Adds the record with this index.
     pub(super) fn add(&mut self, index: usize, record: &Record) {
         let Some(server) = record.server() else { return };
         let log = self.servers.entry(server).or_default();
-        let has_changed = log.add(record);
+        let mut has_changed = log.add(record);
+        self.has_writes |= matches!(record.event, Event::LogWrite { .. });
+        if !self.has_writes
+            && let Some(state) = record.state
+        {
+            let terms = LogTerms::ending_with(state.last_index, state.last_term);
+            has_changed |= log.terms != terms;
+            log.terms = terms;
+        }
         if !has_changed {
             return;
         }

@@ -119,7 +119,7 @@ impl View {
         };
         let lines = options.lines || header.kit == TRACING_KIT;
         let prelude = Prelude {
-            logs: Logs::default(),
+            logs: Logs::new(header),
             background: Background::new(header),
             states: BTreeMap::new(),
         };
@@ -154,11 +154,20 @@ impl View {
         View { comparison, ..self }
     }
 
+    /// Sets the initial value of every key, for ordering the clients' operations.
+    pub fn set_initial_value(&mut self, value: &str) {
+        self.clients.set_initial_value(value);
+    }
+
     /// Adds the next record.
     pub fn push(&mut self, record: Record) {
         let mut record = self.stopwatch.convert(record);
         if is_rule_declaration(&record) && self.awaited_record != Some(record.at) {
             return;
+        }
+        // Some recorders write an empty state for nodes that have none.
+        if record.server().is_none() {
+            record.state = None;
         }
         self.follow_whole_run(&record);
 
@@ -222,6 +231,7 @@ impl View {
     fn omit_after(&mut self, record: &Record) {
         self.omitted_after += 1;
         self.prelude.background.subjects.observe(&record.event);
+        self.prelude.background.recording.observe(record);
     }
 
     /// Returns the page. `file` is the trace's file name. `cut` explains why the trace could not be
@@ -231,7 +241,9 @@ impl View {
         let left_out = (self.omitted_before, self.omitted_after);
 
         let RunId { name, seed } = &self.header.run;
-        let is_simulated = !self.options.lines && !self.stopwatch.is_real();
+        let is_simulated = !self.options.lines
+            && !self.stopwatch.is_real()
+            && self.header.kit != history::TIMED_KIT;
         let title = if is_simulated { format!("{name}, seed {seed}") } else { name.clone() };
         let seed = if is_simulated { Some(*seed) } else { None };
 

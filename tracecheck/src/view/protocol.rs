@@ -45,3 +45,8 @@ fn text_of(value: &serde_json::Value) -> String {
         None => value.to_string(),
     }
 }
+
+/// Whether a record shows that the run is of a user's own protocol. A Raft server may log too.
+pub(super) fn is_from_own_protocol(record: &Record) -> bool {
+    matches!(record.event, Event::NodeStart {} | Event::RpcSend { .. } | Event::Published { .. })
+}

@@ -16,6 +16,8 @@ pub(super) struct Summary {
     obligations: u64,
     /// The number of rules that need events which the recorder does not write.
     not_checked: usize,
+    /// The number of rules that may have overlooked a violation for that reason.
+    partly_checked: usize,
     waived: Vec<&'static str>,
     broken: Vec<ViolatedRule>,
     /// Rules that could not be judged, with the reason.
@@ -91,6 +93,7 @@ impl Summary {
             overall,
             held,
             obligations,
+            partly_checked: verdicts.partly_checked().len(),
             not_checked: verdicts.not_checked().len(),
             waived: verdicts.waived().iter().map(|rule| rule.id).collect(),
             broken,

@@ -376,3 +376,15 @@ fn traced_errors_are_not_successes() {
         assert_eq!(run_verbose(&cli, "h", &log).0, code, "{error}: {log}");
     }
 }
+
+#[test]
+fn one_file_of_a_real_run_proves_nothing() {
+    let mut one_client = Script::of(3);
+    one_client.invoke(op(2, 1), &get("x")).returns(op(2, 1), value("written by c1"));
+    let mut unordered = raftlab_trace("2");
+    unordered.records[3].t_ns += 1_000_000_000;
+    for script in [one_client, unordered] {
+        let (code, out) = run_quiet(&Cli::new(), "h", script.on_real_clocks().text());
+        assert!(code == 3 && out.contains("run `tracecheck check`"), "{out}");
+    }
+}

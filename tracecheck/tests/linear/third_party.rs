@@ -278,3 +278,77 @@ fn long_histories_with_few_values_are_explained_briefly() {
         output.out
     );
 }
+
+/// Returns a history of operations, each with its process, function, value and two times.
+fn timed(operations: &[(u8, &str, &str, &str, &str)]) -> String {
+    let mut text = String::new();
+    for (process, f, value, invoked, returned) in operations {
+        for (kind, time) in [("invoke", invoked), ("ok", returned)] {
+            text += &format!(
+                "{{:process {process} :type :{kind} :f :{f} :value {value} :time {time}}}\n"
+            );
+        }
+    }
+    text
+}
+
+#[test]
+fn times_may_have_zones() {
+    let [start, end] = ["\"2024-03-01T12:00:02+02:00\"", "\"2024-03-01T12:00:03.5+02:00\""];
+    let read_at = |time| timed(&[(0, "write", "1", start, end), (1, "read", "nil", time, time)]);
+    assert_verdicts(&[
+        (&read_at("\"2024-03-01T15:30:01+05:30\""), 0, ""),
+        (&read_at("\"2024-03-01 02:00:04-0800\""), 1, ""),
+        (&read_at("\"1709287201000000000\""), 0, ""),
+    ]);
+    let (_, report) = judge(&read_at("\"noon\""), &[]);
+    assert!(report["notes"].to_string().contains("line 3 is neither a number"), "{report}");
+}
+
+#[test]
+fn equal_times_keep_the_order_of_a_process() {
+    let read_by = |process| {
+        timed(&[
+            (0, "write", "1", "1", "5"),
+            (process, "read", "nil", "5", "9"),
+            (2, "read", "nil", "0", "0"),
+        ])
+    };
+    assert_verdicts(&[(&read_by(0), 1, ""), (&read_by(1), 0, "")]);
+}
+
+#[test]
+fn a_write_whose_result_has_another_value_gets_a_note() {
+    for (f, invoked, returned, has_note) in [
+        ("write", "1", "2", true),
+        ("cas", "[nil 2]", "false", true),
+        ("write", "1", "1", false),
+        ("write", "1", "nil", false),
+    ] {
+        let (_, report) = judge(&format!("1 :invoke :{f} {invoked}\n1 :ok :{f} {returned}\n"), &[]);
+        let note =
+            format!("line 2 has the value {returned}, but its :invoke on line 1 has {invoked}");
+        assert_eq!(report["notes"].to_string().contains(&note), has_note, "{report}");
+    }
+}
+
+#[test]
+fn other_text_neither_hides_events_nor_counts_as_one() {
+    let write = "0 :invoke :write 1\n0 :ok :write 1\n";
+    let nemesis = r#"{:process :nemesis :f :kill :value [#"etcd\d+\"" #'a/b]}"#;
+    assert_verdicts(&[
+        (&format!("{write}WARN slow\n0 :invoke :read nil\n0 :ok :read 7\n"), 1, ""),
+        (&format!("{write}INFO jepsen.db: started n1 :ok\n"), 0, ""),
+        (&format!("{write}0 :invoke :read nil\n0\t:ok\t:read\t1\t:retried\n"), 0, ""),
+        (&(timed(&[(0, "write", "1", "1", "2")]) + nemesis), 0, ""),
+        (&timed(&[(0, "append", "1", "1", "2"), (0, "read", "[1]", "3", "4")]), 2, "reads a list"),
+    ]);
+}
+
+#[test]
+fn a_failed_write_to_another_key_explains_nothing() {
+    let text =
+        "1 :invoke :write [:y 0]\n1 :fail :write\n1 :invoke :read [:x nil]\n1 :ok :read [:x 0]\n";
+    let (_, report) = judge(text, &[]);
+    assert!(report["notes"].to_string().contains("use --initial"), "{report}");
+}

@@ -158,7 +158,9 @@ impl Explanation {
         // Say which operations do not fit.
         let left_out: Vec<String> =
             self.left_out.iter().map(|index| operation_name(&self.operations[*index])).collect();
-        if self.order.is_empty() {
+        if self.order.is_empty() && left_out.len() == 1 && self.operations.len() > 1 {
+            out.add(&format!("No valid order includes {}.", left_out[0]));
+        } else if self.order.is_empty() {
             out.add("None of these operations can be ordered.");
         } else if left_out.is_empty() || left_out.len() > MAX_LISTED {
             out.add("The closest valid order does not include the other operations:");

@@ -102,6 +102,7 @@ pub(super) fn explain(
         hidden: &hidden,
         left_out: left_out.first().map(|position| &operations[*position]),
         possible_values: &could_find,
+        is_partial: operations.len() + hidden.len() < on_key.len(),
     };
     Explanation {
         key: history.key(key).to_owned(),
@@ -300,6 +301,8 @@ fn find_late_write(history: &History, operations: &[u32], needed: &[u32]) -> Opt
             }
             _ => false,
         };
-        writes_value && first_needed.returned.is_none_or(|returned| returned < operation.invoked)
+        writes_value
+            && operation.outcome != (KvOutcome::Failed {})
+            && first_needed.returned.is_none_or(|returned| returned < operation.invoked)
     })
 }

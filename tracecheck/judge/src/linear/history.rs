@@ -219,8 +219,8 @@ impl History {
     ) -> Result<(), HistoryError> {
         self.now += 1;
         let interned = self.intern_call(client, call, self.now, at);
-        let previous = self.pending.insert((client, op), self.operations.len());
-        if previous.is_some() {
+        if let Some(previous) = self.pending.insert((client, op), self.operations.len()) {
+            self.pending.insert((client, op), previous);
             return Err(HistoryError::InvokedTwice { client });
         }
         self.operations.push(interned);

@@ -43,7 +43,7 @@ use zones::{ZoneVerdict, Zones};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     /// The maximum number of steps for each key. A step tries one operation in one configuration. A
-    /// million steps take about a second, and at most 100 MB.
+    /// million steps take about a second and 100 MB, or more if many operations overlap.
     pub steps: u64,
     /// The number of steps for the first depth-first search, in addition to two steps per
     /// operation; `None` for breadth-first search only. This only affects how quickly a verdict is

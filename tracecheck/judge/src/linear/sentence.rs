@@ -22,6 +22,8 @@ pub(super) struct Case<'a> {
     pub(super) left_out: Option<&'a Operation>,
     /// The values that the left-out operation could have observed.
     pub(super) possible_values: &'a [String],
+    /// Whether the key has other operations, which may allow other values.
+    pub(super) is_partial: bool,
 }
 
 /// The maximum number of characters shown for a value.
@@ -110,9 +112,10 @@ fn other_values(case: &Case<'_>, operation: &Operation) -> Option<String> {
         values if values.len() > MAX_LISTED_VALUES => "another value".to_owned(),
         values => join_or(&values.iter().map(|value| quote(value)).collect::<Vec<_>>()),
     };
+    let shown = if case.is_partial { " shown" } else { "" };
     Some(format!(
-        "{}, but in every valid order of the other operations, the value of {} was {possible} at \
-         that point.",
+        "{}, but in every valid order of the other operations{shown}, the value of {} was \
+         {possible} at that point.",
         describe_result(case, operation),
         case.key
     ))

@@ -7,9 +7,10 @@ use crate::input;
 use crate::output::{Output, print_error};
 use serde_json::json;
 use std::collections::BTreeSet;
-use tracecheck::linear::formats::{Causality, Format, Loaded, load, value};
+use tracecheck::linear::formats::{Annotations, Causality, Format, Loaded, load_annotated, value};
 use tracecheck::linear::{Budget, Explanation, History, Operation, Verdict, check};
 use tracecheck::schema::{KvCall, KvOutcome};
+use tracecheck_judge::wording::pluralize;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -19,19 +20,26 @@ pub(crate) struct Args {
     /// Input format; detected from the first line by default.
     #[arg(long, value_enum)]
     format: Option<InputFormat>,
-    /// Initial value of every key, for example 0; empty by default.
-    #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
-    initial: Option<String>,
-    /// Maximum number of search steps per key; if the limit is reached, the verdict is unknown. A
-    /// million steps take about a second and use 100 MB.
-    #[arg(long, value_name = "STEPS", default_value_t = Budget::default().steps)]
-    budget: u64,
+    #[command(flatten)]
+    options: HistoryOptions,
     /// Print one line per file, and skip the search for a counterexample.
     #[arg(short, long)]
     quiet: bool,
     /// Output format: text, or one JSON object per line.
     #[arg(long, value_enum, default_value_t = Style::Human)]
     output: Style,
+}
+
+/// How a history is judged. `view` has these options too.
+#[derive(clap::Args)]
+pub(crate) struct HistoryOptions {
+    /// Initial value of every key of a history, for example 0; empty by default.
+    #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
+    pub(crate) initial: Option<String>,
+    /// Maximum number of search steps per key; if the limit is reached, the verdict is unknown. A
+    /// million steps take about a second and use 100 MB, or more if many operations overlap.
+    #[arg(long, value_name = "STEPS", default_value_t = Budget::default().steps)]
+    budget: u64,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -61,16 +69,16 @@ impl From<InputFormat> for Format {
 }
 
 /// The result for one file.
-struct Report<'a> {
+pub(crate) struct Report<'a> {
     name: &'a str,
-    status: Status,
+    pub(crate) status: Status,
     format: Option<Format>,
     operations: usize,
     /// A sentence that states the verdict, or why no verdict was reached.
-    sentence: String,
-    explanation: Option<Box<Explanation>>,
+    pub(crate) sentence: String,
+    pub(crate) explanation: Option<Box<Explanation>>,
     /// Additional information for the reader, one sentence each.
-    notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
 }
 
 /// Above this number of operations, explaining a violation can take several seconds.
@@ -81,7 +89,7 @@ const MAX_INITIAL_VALUES: usize = 3;
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
     for path in &args.files {
-        let report = judge(path, args);
+        let report = judge_file(path, args);
         status = status.worst(report.status);
         match args.output {
             Style::Json => out.line(&as_json(&report).to_string())?,
@@ -92,25 +100,48 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     Ok(status)
 }
 
-fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
-    let name = input::name(path);
-    let mut report = Report {
-        name,
-        status: Status::Unreadable,
-        format: None,
-        operations: 0,
-        sentence: String::new(),
-        explanation: None,
-        notes: Vec::new(),
-    };
-    let mut loaded = match load_file(path, args) {
-        Ok(loaded) => loaded,
-        Err(problem) => {
-            report.sentence = problem;
-            return report;
+impl<'a> Report<'a> {
+    fn unreadable(name: &'a str, sentence: String) -> Report<'a> {
+        Report {
+            name,
+            status: Status::Unreadable,
+            format: None,
+            operations: 0,
+            sentence,
+            explanation: None,
+            notes: Vec::new(),
         }
-    };
-    if let Some(initial) = &args.initial {
+    }
+}
+
+/// How much a report says about a violation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Detail {
+    Verdict,
+    Counterexample,
+}
+
+fn judge_file<'a>(path: &'a str, args: &Args) -> Report<'a> {
+    let name = input::name(path);
+    let detail = if args.quiet { Detail::Verdict } else { Detail::Counterexample };
+    match load_file(path, args) {
+        Ok((mut loaded, annotations)) => {
+            judge(name, &mut loaded, &annotations, &args.options, detail)
+        }
+        Err(problem) => Report::unreadable(name, problem),
+    }
+}
+
+/// Judges a history. This may change its initial value.
+pub(crate) fn judge<'a>(
+    name: &'a str,
+    loaded: &mut Loaded,
+    annotations: &Annotations,
+    options: &HistoryOptions,
+    detail: Detail,
+) -> Report<'a> {
+    let mut report = Report::unreadable(name, String::new());
+    if let Some(initial) = &options.initial {
         loaded.history.set_initial_value(&value(initial));
     }
     report.format = Some(loaded.format);
@@ -118,31 +149,43 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     if loaded.is_sorted {
         report.notes.push("The lines were out of order, so they were sorted by :time.".to_owned());
     }
+    report.notes.extend_from_slice(&annotations.notes);
+    if let Some(doubt) = annotations.doubt {
+        return Report { status: Status::Unknown, sentence: doubt.to_owned(), ..report };
+    }
 
-    let budget = Budget { steps: args.budget, ..Budget::default() };
+    let budget = Budget { steps: options.budget, ..Budget::default() };
     // Vector clocks give only a partial order, and the last line may be incomplete. In both cases,
     // the verdict depends on which operations are involved in the violation.
-    let needs_explanation = !args.quiet || loaded.causality.is_some() || loaded.open_line.is_some();
+    let needs_explanation = detail == Detail::Counterexample
+        || loaded.causality.is_some()
+        || loaded.open_line.is_some();
     if needs_explanation && loaded.history.len() > LONG_HISTORY_OPERATIONS {
-        print_early_verdict(&loaded, budget, name);
+        print_early_verdict(loaded, budget, name);
     }
 
     // A budget of 0 skips the search for a counterexample.
     let explaining = if needs_explanation { budget.explaining } else { 0 };
     let verdict = check(&loaded.history, Budget { explaining, ..budget });
 
-    conclude(&mut report, verdict, &mut loaded, args);
+    conclude(&mut report, verdict, loaded, options, detail);
     report
 }
 
-fn load_file(path: &str, args: &Args) -> Result<Loaded, String> {
+fn load_file(path: &str, args: &Args) -> Result<(Loaded, Annotations), String> {
     let input = input::open(path).map_err(|error| error.to_string())?;
-    load(input, args.format.map(Format::from))
+    load_annotated(input, args.format.map(Format::from))
         .map_err(|error| format!("{}: {error}", input::name(path)))
 }
 
 /// Adds the verdict to a report. It becomes unknown if the file does not prove it.
-fn conclude(report: &mut Report<'_>, verdict: Verdict, loaded: &mut Loaded, args: &Args) {
+fn conclude(
+    report: &mut Report<'_>,
+    verdict: Verdict,
+    loaded: &mut Loaded,
+    options: &HistoryOptions,
+    detail: Detail,
+) {
     if let Verdict::Violation(explanation) = &verdict
         && let Some(doubt) = doubt_about(explanation, loaded)
     {
@@ -153,11 +196,11 @@ fn conclude(report: &mut Report<'_>, verdict: Verdict, loaded: &mut Loaded, args
     (report.status, report.sentence) = match (verdict, &loaded.cut) {
         (Verdict::Violation(explanation), _) => {
             let summary = explanation.sentence.clone();
-            if !args.quiet {
+            if detail == Detail::Counterexample {
                 if let Some(note) = client_names_note(&explanation, loaded) {
                     report.notes.push(note);
                 }
-                if let Some(note) = suggest_value_origin(&explanation, loaded, args) {
+                if let Some(note) = suggest_value_origin(&explanation, loaded, options) {
                     report.notes.push(note);
                 }
             }
@@ -210,14 +253,14 @@ fn describe_linearizable(history: &History, keys: usize, by_zones: usize) -> (St
         return (Status::Unknown, "no read has a result, so nothing could be tested".to_owned());
     }
 
-    let operations = history.len() - unanswered;
+    let operations = pluralize((history.len() - unanswered) as u64, "operation");
     let noun = if keys == 1 { "key" } else { "keys" };
     let unchecked = match unanswered {
         0 => String::new(),
         1 => "; 1 read without a result was not checked".to_owned(),
         count => format!("; {count} reads without a result were not checked"),
     };
-    let checked = format!("{operations} operations on {keys} {noun}, {by_zones} decided by zones");
+    let checked = format!("{operations} on {keys} {noun}, {by_zones} decided by zones");
     (Status::Pass, format!("linearizable: {checked}{unchecked}"))
 }
 
@@ -253,11 +296,11 @@ fn client_names_note(explanation: &Explanation, loaded: &Loaded) -> Option<Strin
 fn suggest_value_origin(
     explanation: &Explanation,
     loaded: &mut Loaded,
-    args: &Args,
+    options: &HistoryOptions,
 ) -> Option<String> {
     let values: BTreeSet<String> =
         needed_operations(explanation).filter_map(observed_value).collect();
-    if args.initial.is_some() || !explanation.minimal || values.len() > MAX_INITIAL_VALUES {
+    if options.initial.is_some() || !explanation.minimal || values.len() > MAX_INITIAL_VALUES {
         return None;
     }
 
@@ -265,6 +308,7 @@ fn suggest_value_origin(
     let mut writes = Vec::new();
     for operation in (0..loaded.history.len()).filter_map(|index| loaded.history.get(index)) {
         if let KvCall::Put { value, .. } | KvCall::Cas { to: value, .. } = &operation.call
+            && operation.call.key() == explanation.key
             && values.contains(value)
         {
             writes.push(operation);
@@ -280,7 +324,7 @@ fn suggest_value_origin(
     }
 
     // Try each of them as the initial value.
-    let budget = Budget { steps: args.budget, explaining: 0, ..Budget::default() };
+    let budget = Budget { steps: options.budget, explaining: 0, ..Budget::default() };
     for value in values.iter().filter(|value| !value.is_empty()) {
         loaded.history.set_initial_value(value);
         if matches!(check(&loaded.history, budget), Verdict::Linearizable { .. }) {

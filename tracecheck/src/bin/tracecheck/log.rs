@@ -11,6 +11,7 @@ use tracecheck::outages::{Outage, Outages};
 use tracecheck::read::TRACING_KIT;
 use tracecheck::schema::{Event, Header, Index, Kind, Node, Op, Record, Says, Server, Term};
 use tracecheck::{ColumnOptions, Overwrites, Stopwatch, Subjects, is_rule_declaration, term_of};
+use tracecheck_judge::placement::{Placement, placement};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -48,7 +49,7 @@ pub(crate) struct Args {
 pub(crate) fn parse_time(text: &str) -> anyhow::Result<u64> {
     match text.parse::<f64>() {
         // The cast saturates, so a huge value correctly sorts after every record.
-        Ok(seconds) if seconds >= 0.0 && seconds.is_finite() => Ok((seconds * 1e9) as u64),
+        Ok(seconds) if seconds >= 0.0 && seconds.is_finite() => Ok((seconds * 1e9).round() as u64),
         _ => {
             anyhow::bail!("expected a time in seconds since the start of the run, for example 1.5")
         }
@@ -69,6 +70,8 @@ struct Filter<'a> {
     nodes: BTreeSet<Node>,
     /// Each server's last acknowledgement, which a heartbeat reply repeats.
     confirmed: BTreeMap<Node, Confirmation>,
+    /// The last AppendEntry on each link.
+    last_requests: BTreeMap<(Node, Server), Event>,
     /// The number of heartbeat records that were left out.
     hidden_heartbeats: u64,
     /// Empty unless operations are selected.
@@ -87,6 +90,7 @@ impl<'a> Filter<'a> {
             args,
             nodes: args.node.iter().copied().collect(),
             confirmed: BTreeMap::new(),
+            last_requests: BTreeMap::new(),
             hidden_heartbeats: 0,
             subjects: Subjects::default(),
         }
@@ -96,6 +100,7 @@ impl<'a> Filter<'a> {
     fn should_show(&mut self, record: &Record, stopwatch: &Stopwatch) -> bool {
         let is_selected = self.is_in_family(&record.event)
             && self.is_in_time_range(record, stopwatch)
+            && self.is_in_shown_column(record)
             && self.is_between_shown_nodes(&record.event)
             && !is_rule_declaration(record)
             && self.is_in_term(record)
@@ -118,6 +123,13 @@ impl<'a> Filter<'a> {
     fn is_in_time_range(&self, record: &Record, stopwatch: &Stopwatch) -> bool {
         self.args.from.is_none_or(|from| record.t_ns >= stopwatch.since_start(from))
             && self.args.to.is_none_or(|to| record.t_ns <= stopwatch.since_start(to))
+    }
+
+    fn is_in_shown_column(&self, record: &Record) -> bool {
+        match placement(record) {
+            Placement::Column(node) => self.nodes.is_empty() || self.nodes.contains(&node),
+            Placement::Row => true,
+        }
     }
 
     /// Whether both ends of a link have a column. True for events that are not about a link.
@@ -165,9 +177,11 @@ impl<'a> Filter<'a> {
                 matches!(kind, Some(Kind::AppendRequest | Kind::AppendReply))
             }
             // A request with a nonzero previous index also tells the follower which entries are
-            // committed.
-            Event::AppendEntry { entries, prev_index, .. } => {
-                entries.is_empty() && *prev_index == 0
+            // committed, unless it repeats the previous one.
+            Event::AppendEntry { to, entries, prev_index, .. } => {
+                let previous =
+                    self.last_requests.insert((record.at.node, *to), record.event.clone());
+                entries.is_empty() && (*prev_index == 0 || previous.as_ref() == Some(&record.event))
             }
             &Event::AppendConfirm { to, term, match_index } => {
                 let confirmation = Confirmation { to, term, match_index };
@@ -193,13 +207,16 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
 
     // The first pass finds the outages, and the operation in each log entry.
     let mut outages = Outages::default();
+    let mut recorded_nodes = BTreeSet::new();
     read_ahead(&args.files, |record| {
+        recorded_nodes.insert(record.at.node);
         outages.observe(&record);
         if args.selects_operations() {
             filter.subjects.observe(&record.event);
         }
     });
     let outages = outages.finish();
+    check_nodes(&args.node, &header, recorded_nodes)?;
 
     // The second pass prints the rows.
     let mut overwrites = Overwrites::default();
@@ -250,13 +267,31 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     Ok(status)
 }
 
+/// Rejects a node that is not in the run. `known` has the nodes with records; it is empty for a
+/// pipe, whose clients are not known in advance.
+fn check_nodes(
+    selected: &[Node],
+    header: &Header,
+    mut known: BTreeSet<Node>,
+) -> anyhow::Result<()> {
+    let knows_clients = !known.is_empty();
+    known.extend(header.servers.iter().map(|server| Node::from(*server)));
+    for node in selected.iter().filter(|node| !known.contains(node)) {
+        if node.server().is_some() || (knows_clients && matches!(node, Node::Client(_))) {
+            let names: Vec<String> = known.iter().map(Node::to_string).collect();
+            anyhow::bail!("unknown node `{node}`; this run has {}", names.join(", "));
+        }
+    }
+    Ok(())
+}
+
 /// Returns a table with a column for each selected node, or by default for each server.
 fn layout<'a>(args: &Args, header: &Header, options: &'a ColumnOptions) -> Table<'a> {
     let table = if args.node.is_empty() {
         let servers = header.servers.iter().map(|server| Node::from(*server)).collect();
         Table::new(servers, options).with_clients_across()
     } else {
-        Table::new(args.node.clone(), options)
+        Table::new(args.node.clone(), options).with_named_rows()
     };
     if header.kit == TRACING_KIT { table.with_line_numbers() } else { table }
 }

@@ -104,8 +104,12 @@ impl Run {
             }
             // The file is not a trace, but it may be another tool's history.
             Err(error) => {
-                let Some(loaded) = trace.history()? else { return Err(error) };
-                let (header, records) = history::records(trace.name(), &loaded.history);
+                let Some((loaded, annotations)) = trace.history()? else { return Err(error) };
+                let (header, records) =
+                    history::annotated_records(trace.name(), &loaded.history, &annotations);
+                for note in &annotations.notes {
+                    print_error(note);
+                }
                 (header, records, loaded.cut)
             }
         };
@@ -201,7 +205,12 @@ pub(crate) fn diff(args: &DiffArgs, out: &mut Output) -> anyhow::Result<Status> 
     };
 
     let Comparison { answer, continuations, .. } = after.compare(&before, args.limit);
-    let status = if continuations.is_some() { Status::Fail } else { Status::Pass };
+    // That a truncated trace ends early does not show that the runs differ.
+    let differs = continuations.as_ref().is_some_and(|continuations| {
+        let mut runs = continuations.iter().zip([&before, &after]);
+        runs.all(|(rest, run)| !rest.lines.is_empty() || run.status == Status::Pass)
+    });
+    let status = if differs { Status::Fail } else { Status::Pass };
     let mut answers = vec![answer];
     if let Some(continuations) = continuations {
         answers.extend(continuations);

@@ -140,7 +140,7 @@ fn print_heading(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<
 }
 
 fn print_overview(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
-    let wins = stats.leaders.len();
+    let wins = stats.wins();
     let taken = stats.count_of(Action::SnapshotTaken);
     let installed = stats.count_of(Action::SnapshotInstalled);
     let applied = stats
@@ -207,13 +207,24 @@ fn print_leaders(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
         return Ok(());
     }
     let mut rows = vec![["leader", "term", "from", "until"].map(str::to_owned)];
-    for Reign { server, term, from_ns, until_ns } in stats.leaders.iter().take(MAX_LEADERS_SHOWN) {
-        let until = until_ns.map_or("the end".to_owned(), format_seconds);
+    for (index, reign) in stats.leaders.iter().enumerate().take(MAX_LEADERS_SHOWN) {
+        let Reign { server, term, from_ns, until_ns } = reign;
+        let mut until = until_ns.map_or("the end".to_owned(), format_seconds);
+        if !stats.is_end_known(index) {
+            until.push('?');
+        }
         rows.push([server.to_string(), term.to_string(), format_seconds(*from_ns), until]);
     }
     print_rows(&[LEFT.at_least(7), RIGHT.at_least(6), RIGHT.at_least(10)], &rows, out)?;
     if stats.leaders.len() > MAX_LEADERS_SHOWN {
         out.line(&format!("  and {} more", stats.leaders.len() - MAX_LEADERS_SHOWN))?;
+    }
+    if !(0..stats.leaders.len()).all(|index| stats.is_end_known(index)) {
+        out.paragraph(
+            "  ? ",
+            "The trace does not show when this leader stepped down, so times without a leader may \
+             have been longer.",
+        )?;
     }
     Ok(())
 }
@@ -247,9 +258,15 @@ fn gap_json((from, to): Gap) -> serde_json::Value {
     json!({ "fromNs": from, "toNs": to })
 }
 
-fn reign_json(reign: &Reign) -> serde_json::Value {
-    let Reign { server, term, from_ns, until_ns } = reign;
-    json!({ "server": server, "term": term, "fromNs": from_ns, "untilNs": until_ns })
+fn reign_json(stats: &Stats, index: usize) -> serde_json::Value {
+    let Reign { server, term, from_ns, until_ns } = stats.leaders[index];
+    json!({
+        "server": server,
+        "term": term,
+        "fromNs": from_ns,
+        "untilNs": until_ns,
+        "isEndKnown": stats.is_end_known(index),
+    })
 }
 
 fn as_json(stats: &Stats) -> serde_json::Value {
@@ -277,8 +294,8 @@ fn as_json(stats: &Stats) -> serde_json::Value {
         "families": serde_json::Map::from_iter(families),
         "nodes": nodes.collect::<serde_json::Map<_, _>>(),
         "highestTerm": stats.highest_term,
-        "elections": { "attempts": stats.attempts, "wins": stats.leaders.len() },
-        "leaders": stats.leaders.iter().map(reign_json).collect::<Vec<_>>(),
+        "elections": { "attempts": stats.attempts, "wins": stats.wins() },
+        "leaders": (0..stats.leaders.len()).map(|index| reign_json(stats, index)).collect::<Vec<_>>(),
         "commits": stats.commits,
         "committed": stats.committed,
         "applied": applied.collect::<serde_json::Map<_, _>>(),

@@ -7,7 +7,7 @@ use crate::input;
 use std::cell::RefCell;
 use std::io::BufRead;
 use tracecheck::cli::checker::{Checker, Waivers};
-use tracecheck::linear::formats::{Format, LoadError, Loaded, load};
+use tracecheck::linear::formats::{Annotations, Format, LoadError, Loaded, load_annotated};
 use tracecheck::outages::{Outage, Outages};
 use tracecheck::schema::{Header, Record};
 
@@ -54,13 +54,13 @@ impl<'a> Trace<'a> {
     }
 
     /// Loads the history if the file is in a third-party format.
-    pub(crate) fn history(&self) -> Result<Option<Loaded>, InputError> {
+    pub(crate) fn history(&self) -> Result<Option<(Loaded, Annotations)>, InputError> {
         if self.is_merged() {
             return Ok(None);
         }
         let Ok(input) = self.input() else { return Ok(None) };
-        match load(input, None) {
-            Ok(Loaded { format: Format::Raftlab | Format::Tracing, .. }) => Ok(None),
+        match load_annotated(input, None) {
+            Ok((Loaded { format: Format::Raftlab | Format::Tracing, .. }, _)) => Ok(None),
             Err(LoadError::Trace(_) | LoadError::Empty | LoadError::NoFormat(_)) => Ok(None),
             Ok(loaded) => Ok(Some(loaded)),
             Err(error) => Err((format!("{}: {error}", self.name()), Status::Unreadable)),

@@ -4,6 +4,7 @@
 use crate::Status;
 use crate::files::InputError;
 use crate::input::name_of_run;
+use crate::linearizable::{self, Detail, HistoryOptions};
 use crate::log::parse_time;
 use crate::output::{Output, print_error};
 use crate::questions::{CONTINUATION_EVENTS, Run};
@@ -15,12 +16,12 @@ use std::path::{Path, PathBuf};
 use tracecheck::answers::Comparison;
 use tracecheck::cli::check::describe_waivers;
 use tracecheck::cli::checker::{Checked, Waivers};
-use tracecheck::linear::formats::Loaded;
+use tracecheck::linear::formats::{Annotations, Loaded, value};
 use tracecheck::otlp::Spans;
 use tracecheck::read::NS_PER_LINE;
 use tracecheck::shiviz::{PARSER, Shiviz};
 use tracecheck::view::{Options, Page, View, history};
-use tracecheck::{Overall, Verdicts, Violation};
+use tracecheck::{Overall, Verdict, Verdicts, Violation};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -36,7 +37,7 @@ pub(crate) struct Args {
     /// Open the page in the browser.
     #[arg(long)]
     open: bool,
-    /// Start at this time in seconds, or at this line of another tool's file. Useful when a run has
+    /// Start at this time in seconds, or at this line of a file without times. Useful when a run has
     /// too many events for one page.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
@@ -46,6 +47,8 @@ pub(crate) struct Args {
     /// Trace of an earlier run of the same seed; open the page at the first difference from it.
     #[arg(long, value_name = "BEFORE")]
     compare: Option<String>,
+    #[command(flatten)]
+    history: HistoryOptions,
 }
 
 #[derive(clap::Args)]
@@ -117,6 +120,9 @@ fn describe_verdicts(verdicts: &Verdicts, earliest_first: &[Violation]) -> Strin
         (_, Some(violation)) if violation.rule.id == "run" => "the run failed".to_owned(),
         (_, Some(violation)) => format!("{} was violated", violation.rule.id),
         (Overall::Pass, None) => match verdicts.not_checked().len() {
+            0 if !verdicts.partly_checked().is_empty() => {
+                "no rule was violated, but some were checked only in part".to_owned()
+            }
             0 if !verdicts.waived().is_empty() => "every other rule held".to_owned(),
             0 => "every rule held".to_owned(),
             count => format!("no rule was violated, and {count} were not checked"),
@@ -141,8 +147,8 @@ fn build_page(args: &Args) -> Result<BuiltPage, InputError> {
     let header = match trace.header() {
         Ok(header) => header,
         Err(input_error) => {
-            let Some(loaded) = trace.history()? else { return Err(input_error) };
-            return Ok(build_history_page(trace.name(), &loaded, options, comparison));
+            let Some(file) = trace.history()? else { return Err(input_error) };
+            return Ok(build_history_page(trace.name(), file, &args.history, options, comparison));
         }
     };
 
@@ -164,18 +170,39 @@ fn build_page(args: &Args) -> Result<BuiltPage, InputError> {
 /// Creates the page for a history in a third-party format.
 fn build_history_page(
     name: &str,
-    loaded: &Loaded,
+    (mut loaded, annotations): (Loaded, Annotations),
+    history_options: &HistoryOptions,
     options: Options,
     comparison: Option<Comparison>,
 ) -> BuiltPage {
-    let (header, records) = history::records(name, &loaded.history);
-    let verdicts = history::judge(&header, &records, loaded.cut.is_none());
+    let report = linearizable::judge(
+        name,
+        &mut loaded,
+        &annotations,
+        history_options,
+        Detail::Counterexample,
+    );
+    for note in &report.notes {
+        print_error(note);
+    }
+    let verdict = match (&report.explanation, report.status) {
+        (Some(explanation), _) => Verdict::Fail(history::violation(&loaded.history, explanation)),
+        (None, Status::Pass) => Verdict::Pass(loaded.history.len() as u64),
+        (None, _) => Verdict::Unknown(report.sentence),
+    };
+    let (header, records) = history::annotated_records(name, &loaded.history, &annotations);
+    let verdicts = history::verdicts(&header, verdict);
     let violations: Vec<Violation> = verdicts.failed().cloned().collect();
     let verdict = describe_verdicts(&verdicts, &violations);
-    // For a history, `--from` is a line number, but it was parsed as seconds.
-    let from = options.from.map(|from| from / NS_PER_LINE);
-    let options = Options { lines: true, from, ..options };
+
+    // Without times, `--from` is a line number, but it was parsed as seconds.
+    let lines = header.kit.is_empty();
+    let from = options.from.map(|from| if lines { from / NS_PER_LINE } else { from });
+    let options = Options { lines, from, ..options };
     let mut view = View::new(&header, verdicts, violations, options).comparing(comparison);
+    if let Some(initial) = &history_options.initial {
+        view.set_initial_value(&value(initial));
+    }
     for record in records {
         view.push(record);
     }

@@ -193,8 +193,9 @@ impl<'a> Parser<'a> {
                 values.sort();
                 Ok(Edn::Set(values))
             }
-            '"' => self.string().map(Edn::Text),
-            '#' => {
+            '"' => self.regex(),
+            // `##NaN`, or the variable `#'a/b`.
+            '#' | '\'' => {
                 self.offset += 1;
                 Ok(Edn::Word(self.word().to_owned()))
             }
@@ -210,6 +211,20 @@ impl<'a> Parser<'a> {
             }
             other => syntax_error(format!("has `#{other}`, which is not valid EDN")),
         }
+    }
+
+    /// Parses a regular expression, whose escapes are not those of a string.
+    fn regex(&mut self) -> Result<Edn, EdnError> {
+        let rest = &self.rest()[1..];
+        let mut is_escaped = false;
+        for (index, character) in rest.char_indices() {
+            if character == '"' && !is_escaped {
+                self.offset += index + 2;
+                return Ok(Edn::Text(rest[..index].to_owned()));
+            }
+            is_escaped = character == '\\' && !is_escaped;
+        }
+        Err(EdnError::UnexpectedEnd)
     }
 
     fn word(&mut self) -> &'a str {

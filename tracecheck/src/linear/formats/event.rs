@@ -2,6 +2,7 @@
 
 use super::LoadError;
 use super::edn::Edn;
+use super::time::Time;
 
 /// The type of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,13 +39,38 @@ pub(super) struct Event {
     pub(super) function: String,
     pub(super) key: Option<Edn>,
     pub(super) value: Option<Edn>,
-    /// The time, in billionths of the file's time unit.
-    pub(super) time: Option<i128>,
+    pub(super) clock: Clock,
+}
+
+/// What a line says about its time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Clock {
+    Absent,
+    Unreadable,
+    /// Its `:time`.
+    Recorded(Time),
+    /// The time at which a logger printed it, which is too imprecise to order the lines.
+    Logged(Time),
+}
+
+impl Clock {
+    /// Returns the time by which the line is ordered.
+    pub(super) fn recorded(self) -> Option<Time> {
+        if let Clock::Recorded(time) = self { Some(time) } else { None }
+    }
+
+    /// Returns the time to show.
+    pub(super) fn as_ns(self) -> Option<u64> {
+        match self {
+            Clock::Recorded(time) | Clock::Logged(time) => time.as_ns(),
+            Clock::Absent | Clock::Unreadable => None,
+        }
+    }
 }
 
 impl Event {
-    /// Converts a map to an event. Returns `None` if it is not a client event.
-    pub(super) fn from_map(line: u64, map: &Edn) -> Result<Option<Event>, LoadError> {
+    /// Converts a map to an event.
+    pub(super) fn from_map(line: u64, map: &Edn) -> Result<Event, LoadError> {
         if !matches!(map, Edn::Map(_)) {
             return Err(LoadError::new(
                 line,
@@ -62,8 +88,14 @@ impl Event {
             }
             None => return Err(LoadError::new(line, "has no :process")),
         };
+        let value = map.get("value").cloned();
+        let clock = match map.get("time") {
+            None | Some(Edn::Nil) => Clock::Absent,
+            Some(time) => Time::of(time).map_or(Clock::Unreadable, Clock::Recorded),
+        };
         if is_nemesis(&process) {
-            return Ok(None);
+            let function = map.get("f").map(Edn::text).unwrap_or_default();
+            return Ok(Event { process, kind: Type::Info, function, key: None, value, clock });
         }
 
         let kind = word(line, map, "type")?;
@@ -75,9 +107,7 @@ impl Event {
         })?;
         let function = word(line, map, "f")?;
         let key = map.get("key").filter(|key| **key != Edn::Nil).cloned();
-        let value = map.get("value").cloned();
-        let time = map.get("time").and_then(parse_time);
-        Ok(Some(Event { process, kind, function, key, value, time }))
+        Ok(Event { process, kind, function, key, value, clock })
     }
 }
 
@@ -95,27 +125,4 @@ fn word(line: u64, map: &Edn, name: &str) -> Result<String, LoadError> {
 /// Whether a process is the nemesis, which injects faults and is not a client.
 pub(super) fn is_nemesis(process: &str) -> bool {
     process.trim_start_matches(':').eq_ignore_ascii_case("nemesis")
-}
-
-/// Converts a number or a UTC timestamp to a number that sorts chronologically.
-fn parse_time(value: &Edn) -> Option<i128> {
-    let value = if let Edn::Tagged(_, value) = value { value } else { value };
-    let text = match value {
-        Edn::Word(text) => text.clone(),
-        Edn::Text(text) => {
-            // The digits of `2024-03-01T10:00:00.5Z` sort chronologically, because the year comes
-            // first.
-            let (date, clock) = text.split_once(['T', ' '])?;
-            let utc = ["Z", "-00:00", "+00:00"].iter().find_map(|zone| clock.strip_suffix(zone));
-            let digits = format!("{date}{}", utc.unwrap_or(clock).replace(',', "."));
-            digits.replace(['-', ':'], "")
-        }
-        _ => return None,
-    };
-
-    // Scale the number to billionths, by padding or cutting its fraction to nine digits.
-    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
-    let fraction: i128 = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
-    let whole: i128 = whole.parse().ok()?;
-    whole.checked_mul(1_000_000_000)?.checked_add(fraction)
 }

@@ -5,7 +5,8 @@
 //! `2024-08-10 07:24:27,635{GMT}  INFO [jepsen worker 3] jepsen.util: `.
 
 use super::edn::{Edn, EdnError, Parser};
-use super::event::{Event, Type, is_nemesis};
+use super::event::{Clock, Event, Type, is_nemesis};
+use super::time::Time;
 use super::{EventSink, LoadError};
 
 /// The log levels. Every log line starts with one, after an optional date.
@@ -45,13 +46,18 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
     let mut in_log_message = false;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         let is_logged = is_log_line(line);
-        if line.trim().is_empty() || (in_log_message && !is_logged) {
+        let mut parts = split(line);
+        if is_logged || in_log_message {
+            parts = parts.filter(|(before, _, after)| is_event(before, after));
+        }
+        let is_plain_event = parts.is_some_and(|(before, ..)| before.parse::<u64>().is_ok());
+        if line.trim().is_empty() || (in_log_message && !is_logged && !is_plain_event) {
             continue;
         }
 
         // A line without a newline is the last one. If it cannot be parsed, it was cut off.
         let is_last = !line.ends_with('\n');
-        let Some((before, kind, after)) = split(line) else {
+        let Some((before, kind, after)) = parts else {
             if is_last {
                 return Ok(Some(number));
             }
@@ -66,8 +72,7 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
 
         in_log_message = false;
         match parse_event(number, before, kind, after) {
-            Ok(Some(event)) => on_event(number, event)?,
-            Ok(None) => {}
+            Ok(event) => on_event(number, event)?,
             Err(_) if is_last => return Ok(Some(number)),
             Err(error) => return Err(error),
         }
@@ -75,23 +80,36 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
     Ok(None)
 }
 
-/// Parses the parts of a line before and after its type. Returns `None` for the nemesis.
-fn parse_event(
-    line: u64,
-    before: &str,
-    kind: Type,
-    after: &str,
-) -> Result<Option<Event>, LoadError> {
+/// Whether the text around a word such as `:ok` is an event, and not some other log message.
+fn is_event(before: &str, after: &str) -> bool {
+    let process = before.rsplit(char::is_whitespace).next().unwrap_or_default();
+    let function = after.split(char::is_whitespace).next().unwrap_or_default();
+    let is_known =
+        [":get", ":read", ":put", ":write", ":append", ":cas", ":delete"].contains(&function);
+    is_known || is_nemesis(process) || (process.parse::<u64>().is_ok() && function.starts_with(':'))
+}
+
+/// Returns the time in the prefix of a log line, which may follow the level.
+fn logged_time(prefix: &str) -> Option<Time> {
+    let start = prefix.find(|character: char| character.is_ascii_digit())?;
+    Time::of_date(prefix[start..].get(.."2024-08-10 07:24:27,635".len())?)
+}
+
+/// Parses the parts of a line before and after its type.
+fn parse_event(line: u64, before: &str, kind: Type, after: &str) -> Result<Event, LoadError> {
     // The process is the last word before the type, and the function the first word after it.
     let process = before.rsplit(char::is_whitespace).next().unwrap_or_default();
+    let function = after.split(char::is_whitespace).next().unwrap_or_default();
+    let clock = logged_time(before).map_or(Clock::Absent, Clock::Logged);
     if is_nemesis(process) {
-        return Ok(None);
+        let value = parse_value(&after[function.len()..]).unwrap_or(None);
+        let function = function.trim_start_matches(':').to_owned();
+        return Ok(Event { process: process.to_owned(), kind, function, key: None, value, clock });
     }
     let is_name = process.strip_prefix(':').is_some_and(|name| !name.is_empty());
     if !is_name && process.parse::<u64>().is_err() {
         return Err(LoadError::new(line, format!("has `{process}` instead of a process number")));
     }
-    let function = after.split(char::is_whitespace).next().unwrap_or_default();
     let name = function
         .strip_prefix(':')
         .ok_or_else(|| LoadError::new(line, "ends before the operation name"))?;
@@ -104,7 +122,7 @@ fn parse_event(
     };
     let process = process.trim_start_matches(':').to_owned();
     let function = name.to_ascii_lowercase();
-    Ok(Some(Event { process, kind, function, key: None, value, time: None }))
+    Ok(Event { process, kind, function, key: None, value, clock })
 }
 
 /// Parses the rest of a line, which must be empty or one value. The error is worded to follow a
@@ -114,7 +132,14 @@ fn parse_value(text: &str) -> Result<Option<Edn>, String> {
         return Ok(None);
     }
     let mut parser = Parser::new(text, 0);
-    let value = parser.value().and_then(|value| parser.skip().map(|()| value));
+    let value = parser.value();
+    // Another column has an error message.
+    if parser.rest().starts_with('\t')
+        && let Ok(value) = value
+    {
+        return Ok(Some(value));
+    }
+    let value = value.and_then(|value| parser.skip().map(|()| value));
 
     let text = text.trim();
     match value {

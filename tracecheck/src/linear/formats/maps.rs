@@ -95,14 +95,12 @@ fn read_events(
             Err(EdnError::UnexpectedEnd) if !has_more_maps(parser.rest()) => return Ok(Some(line)),
             Err(error) => return Err(LoadError::from_edn_error(line, &error)),
         };
-        if let Some(event) = Event::from_map(line, &value.untagged())? {
-            on_event(line, event)?;
-        }
+        on_event(line, Event::from_map(line, &value.untagged())?)?;
         parser.offset = end;
     }
 }
 
 /// Whether a later line of this text starts a map or a tagged record.
 fn has_more_maps(text: &str) -> bool {
-    ["\n{", "\n #", "\n#"].iter().any(|start| text.contains(start))
+    ["\n{", "\n {", "\n #", "\n#"].iter().any(|start| text.contains(start))
 }

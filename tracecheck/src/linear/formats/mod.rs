@@ -9,18 +9,19 @@ mod event;
 mod jepsen;
 mod maps;
 mod processes;
+mod time;
 mod tracing;
 
 pub use tracing::Causality;
 
 use super::{History, HistoryError};
-use crate::other_formats;
 use crate::read::{MAX_LINE_BYTES, ReadError, Reader};
 use crate::text::{NOT_TEXT, Text};
+use crate::{is_from_real_cluster, other_formats};
 use edn::{EdnError, Parser};
 use event::Event;
 use std::collections::BTreeMap;
-use std::io::{BufRead, Read};
+use std::io::{BufRead, Cursor, Read};
 use tracecheck_judge::wording::escape_control;
 use tracecheck_schema::Event as Recorded;
 
@@ -128,6 +129,34 @@ impl Loaded {
     }
 }
 
+/// What a file has in addition to its operations and their order.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Annotations {
+    /// Remarks on how the file was read, one or two sentences each.
+    pub notes: Vec<String>,
+    /// Why the file proves no verdict, if it does not.
+    pub doubt: Option<&'static str>,
+    /// The times of each operation, by its index in the history.
+    pub(crate) times: Vec<OperationTimes>,
+    pub(crate) faults: Vec<Fault>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct OperationTimes {
+    pub(crate) invoked_ns: Option<u64>,
+    pub(crate) returned_ns: Option<u64>,
+}
+
+/// A line of Jepsen's nemesis.
+#[derive(Debug)]
+pub(crate) struct Fault {
+    pub(crate) line: u64,
+    pub(crate) t_ns: Option<u64>,
+    /// Its `:f`, followed by its value if it has one.
+    pub(crate) action: String,
+}
+
 /// Returns the value of [`Loaded::cut`] for a file that ends in the middle of this line.
 fn describe_cut(line: u64) -> String {
     format!("line {line} is truncated, so the history may be incomplete")
@@ -193,7 +222,19 @@ type EventSink<'a> = &'a mut dyn FnMut(u64, Event) -> Result<(), LoadError>;
 ///
 /// Returns an error if the file is not text, is not in that format, contains no operations, or is
 /// inconsistent.
-pub fn load(mut input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadError> {
+pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadError> {
+    load_annotated(input, format).map(|(loaded, _)| loaded)
+}
+
+/// Like [`load`], but also returns the file's times and faults, and notes for the reader.
+///
+/// # Errors
+///
+/// Returns the same errors as [`load`].
+pub fn load_annotated(
+    mut input: impl BufRead,
+    format: Option<Format>,
+) -> Result<(Loaded, Annotations), LoadError> {
     if let Some(reason) = input.fill_buf().ok().and_then(other_formats::archive) {
         return Err(ReadError::unsupported(reason).into());
     }
@@ -202,13 +243,15 @@ pub fn load(mut input: impl BufRead, format: Option<Format>) -> Result<Loaded, L
     let mut input = Text::new(input);
     let (blank_lines, first_line) = read_first_line(&mut input)?;
     let guess_format = || Format::guess(&String::from_utf8_lossy(&first_line));
-    if format.or_else(guess_format) == Some(Format::Raftlab) {
-        return load_raftlab(first_line.chain(input), blank_lines);
-    }
-
-    // Read any other file at once. Put the blank lines back, so that the line numbers are right.
+    let is_raftlab = format.or_else(guess_format) == Some(Format::Raftlab);
+    // Put the blank lines back, so that the line numbers are right.
     let mut bytes = vec![b'\n'; usize::try_from(blank_lines).unwrap_or(0)];
     bytes.extend(first_line);
+    if is_raftlab {
+        return load_raftlab(Cursor::new(bytes).chain(input));
+    }
+
+    // Read any other file at once.
     input
         .read_to_end(&mut bytes)
         .map_err(|error| LoadError::new(1, format!("cannot be read: {error}")))?;
@@ -225,11 +268,15 @@ pub fn load(mut input: impl BufRead, format: Option<Format>) -> Result<Loaded, L
 }
 
 /// Reads a history in a third-party format. The text starts with `blank_lines` blank lines.
-fn load_text(text: &str, format: Option<Format>, blank_lines: u64) -> Result<Loaded, LoadError> {
+fn load_text(
+    text: &str,
+    format: Option<Format>,
+    blank_lines: u64,
+) -> Result<(Loaded, Annotations), LoadError> {
     let format =
         format.or_else(|| Format::guess(text)).ok_or(LoadError::NoFormat(blank_lines + 1))?;
-    let mut loaded = match format {
-        Format::Tracing => tracing::read(text)?,
+    let (mut loaded, annotations) = match format {
+        Format::Tracing => (tracing::read(text)?, Annotations::default()),
         Format::Json => processes::read(format, |on_event| maps::read_json(text, on_event))?,
         Format::Jepsen => processes::read(format, |on_event| jepsen::read_events(text, on_event))?,
         _ => processes::read(format, |on_event| maps::read_edn(text, on_event))?,
@@ -242,7 +289,7 @@ fn load_text(text: &str, format: Option<Format>, blank_lines: u64) -> Result<Loa
     if format == Format::Jepsen && text.ends_with(char::is_alphanumeric) {
         loaded.open_line = Some(text.lines().count() as u64);
     }
-    Ok(loaded)
+    Ok((loaded, annotations))
 }
 
 /// Normalizes a command-line value to match values in a history: `nil` becomes the empty value, and
@@ -273,17 +320,22 @@ fn read_first_line(input: &mut impl BufRead) -> Result<(u64, Vec<u8>), LoadError
     }
 }
 
-/// Reads the operations in a raftlab trace. `blank_lines` is the number of blank lines before it.
-fn load_raftlab(input: impl BufRead, blank_lines: u64) -> Result<Loaded, LoadError> {
+/// Reads the operations in a raftlab trace.
+fn load_raftlab(input: impl BufRead) -> Result<(Loaded, Annotations), LoadError> {
     let (_, mut reader) = Reader::open(input)?;
     let mut history = History::new();
     let mut cut = None;
     let mut has_ended = false;
+    let mut real_times = Vec::new();
     while let Some(next) = reader.next_record() {
         match next {
             Ok((line, record)) => {
-                let line = line + blank_lines;
                 has_ended |= matches!(record.event, Recorded::RunEnd { .. });
+                if is_from_real_cluster(&record)
+                    && matches!(record.event, Recorded::Invoke { .. } | Recorded::Return { .. })
+                {
+                    real_times.push(record.t_ns);
+                }
                 history
                     .observe(&record.event, line)
                     .map_err(|error| LoadError::from_history_error(line, &error))?;
@@ -302,5 +354,14 @@ fn load_raftlab(input: impl BufRead, blank_lines: u64) -> Result<Loaded, LoadErr
     if history.is_empty() && cut.is_none() {
         return Err(LoadError::NoOperations(Format::Raftlab.name()));
     }
-    Ok(Loaded { cut, ..Loaded::new(history, Format::Raftlab) })
+
+    let mut annotations = Annotations::default();
+    let is_whole_run_in_order = has_ended && real_times.is_sorted();
+    if !real_times.is_empty() && !is_whole_run_in_order {
+        annotations.doubt = Some(
+            "this trace of a real run may lack other clients' operations, or their real-time \
+             order; run `tracecheck check` on all files of the run",
+        );
+    }
+    Ok((Loaded { cut, ..Loaded::new(history, Format::Raftlab) }, annotations))
 }

@@ -2,19 +2,25 @@
 //! `:fail` or `:info`.
 
 use super::edn::Edn;
-use super::event::{Event, Type};
-use super::{EventSink, Format, LoadError, Loaded, describe_cut};
+use super::event::{Clock, Event, Type, is_nemesis};
+use super::time::Time;
+use super::{
+    Annotations, EventSink, Fault, Format, LoadError, Loaded, OperationTimes, describe_cut,
+};
 use crate::linear::History;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use tracecheck_judge::wording::{ellipsize, escape_control, pluralize};
 use tracecheck_schema::{KvCall, KvOutcome};
 
 /// The key name used when the history has only one key.
 const REGISTER: &str = "register";
+/// The maximum length of a value in a note, in characters.
+const MAX_VALUE_CHARS: usize = 40;
 
 /// An event's time, and its line.
 #[derive(Clone, Copy)]
 struct TimedLine {
-    time: i128,
+    time: Time,
     line: u64,
 }
 
@@ -44,12 +50,16 @@ struct HistoryProperties {
     first_inversion: Option<Inversion>,
     /// The first line without a time.
     first_untimed: Option<u64>,
+    first_unreadable_time: Option<u64>,
 }
 
 impl HistoryProperties {
     fn add(&mut self, line: u64, event: &Event) {
         self.max_process = self.max_process.max(event.process.parse().ok());
-        self.add_time(line, event.time);
+        self.add_time(line, event.clock.recorded());
+        if event.clock == Clock::Unreadable {
+            self.first_unreadable_time.get_or_insert(line);
+        }
         if event.kind != Type::Invoke {
             return;
         }
@@ -63,7 +73,7 @@ impl HistoryProperties {
         }
     }
 
-    fn add_time(&mut self, line: u64, time: Option<i128>) {
+    fn add_time(&mut self, line: u64, time: Option<Time>) {
         let Some(time) = time else {
             self.first_untimed.get_or_insert(line);
             return;
@@ -124,6 +134,8 @@ struct PendingOperation {
     function: String,
     key: String,
     number: u64,
+    line: u64,
+    value: Option<Edn>,
 }
 
 /// Builds a history from the events that `read_events` passes to its argument. That function
@@ -131,13 +143,23 @@ struct PendingOperation {
 pub(super) fn read(
     format: Format,
     read_events: impl Fn(EventSink<'_>) -> Result<Option<u64>, LoadError>,
-) -> Result<Loaded, LoadError> {
+) -> Result<(Loaded, Annotations), LoadError> {
     // The first pass determines the properties that depend on the whole history.
     let mut properties = HistoryProperties::default();
+    let mut faults = Vec::new();
     let cut_line = read_events(&mut |line, event| {
-        properties.add(line, &event);
+        if is_nemesis(&event.process) {
+            faults.push(to_fault(line, &event));
+        } else {
+            properties.add(line, &event);
+        }
         Ok(())
     })?;
+    let read_events = |on_event: EventSink<'_>| {
+        read_events(&mut |line, event| {
+            if is_nemesis(&event.process) { Ok(()) } else { on_event(line, event) }
+        })
+    };
 
     // The second pass adds the events, in the order of their times if that differs from the file's.
     let mut processes = Processes::new(&properties)?;
@@ -153,8 +175,17 @@ pub(super) fn read(
         read_events(&mut |line, event| processes.add(line, event))?;
     }
 
-    let Processes { history, names, .. } = processes;
-    Ok(Loaded { names, is_sorted, cut: cut_line.map(describe_cut), ..Loaded::new(history, format) })
+    let notes = processes.notes(&properties);
+    let Processes { history, names, times, .. } = processes;
+    let cut = cut_line.map(describe_cut);
+    let loaded = Loaded { names, is_sorted, cut, ..Loaded::new(history, format) };
+    Ok((loaded, Annotations { notes, doubt: None, times, faults }))
+}
+
+fn to_fault(line: u64, event: &Event) -> Fault {
+    let value = event.value.as_ref().map(Edn::text).unwrap_or_default();
+    let action = format!("{} {value}", event.function).trim().to_owned();
+    Fault { line, t_ns: event.clock.as_ns(), action }
 }
 
 /// The history so far, and the pending operation of each process.
@@ -169,6 +200,14 @@ struct Processes {
     has_independent_keys: bool,
     pending: BTreeMap<u64, PendingOperation>,
     operation_count: u64,
+    times: Vec<OperationTimes>,
+    /// Describes the first write whose result has another value than its invocation.
+    first_changed_value: Option<String>,
+    changed_values: u64,
+    /// The first line at which equal times have made a process's own operations concurrent.
+    first_lost_order: Option<u64>,
+    /// Whether all writes to each key have appended something other than a list.
+    append_only_keys: BTreeMap<String, bool>,
 }
 
 impl Processes {
@@ -181,20 +220,53 @@ impl Processes {
             has_independent_keys: properties.is_independent()?,
             pending: BTreeMap::new(),
             operation_count: 0,
+            times: Vec::new(),
+            first_changed_value: None,
+            changed_values: 0,
+            first_lost_order: None,
+            append_only_keys: BTreeMap::new(),
         })
     }
 
     /// Sorts events, each with its line, by time and adds them.
     fn add_by_time(&mut self, mut events: Vec<(u64, Event)>) -> Result<(), LoadError> {
         // The sort is stable, so a process's events stay in order when their times are equal.
-        events.sort_by_key(|(_, event)| event.time);
-        let mut previous_time = None;
-        for (line, event) in events {
-            if previous_time.is_some() && previous_time == event.time {
+        events.sort_by_key(|(_, event)| event.clock.recorded());
+        for simultaneous in events.chunk_by_mut(|(_, event), (_, next)| event.clock == next.clock) {
+            self.add_simultaneous(simultaneous)?;
+        }
+        Ok(())
+    }
+
+    /// Adds events with equal times, so that the operations of different processes overlap.
+    fn add_simultaneous(&mut self, events: &mut [(u64, Event)]) -> Result<(), LoadError> {
+        // Find the processes that end one operation and begin the next.
+        let mut returned = BTreeSet::new();
+        let mut continuing = BTreeSet::new();
+        for (_, event) in events.iter() {
+            if event.kind != Type::Invoke {
+                returned.insert(&event.process);
+            } else if returned.contains(&event.process) {
+                continuing.insert(event.process.clone());
+            }
+        }
+
+        // One of them can keep its order inside all other operations. Intervals cannot express
+        // that for two, without also ordering the operations of one before those of the other.
+        let keeps_order = continuing.len() <= 1;
+        if keeps_order {
+            events.sort_by_key(|(_, event)| match event.kind {
+                _ if continuing.contains(&event.process) => 1,
+                Type::Invoke => 0,
+                _ => 2,
+            });
+        }
+        for (index, (line, event)) in events.iter().enumerate() {
+            if index > 0 && !keeps_order {
+                self.first_lost_order.get_or_insert(*line);
                 self.history.mark_simultaneous();
             }
-            previous_time = event.time;
-            self.add(line, event)?;
+            self.add(*line, event.clone())?;
         }
         Ok(())
     }
@@ -209,7 +281,7 @@ impl Processes {
         }
 
         let number = self.next_process;
-        self.next_process += 1;
+        self.next_process = number.wrapping_add(1);
         self.process_numbers.insert(name.to_owned(), number);
         self.names.insert(number, name.to_owned());
         number
@@ -236,12 +308,18 @@ impl Processes {
     }
 
     fn invoke(&mut self, line: u64, process: u64, event: Event) -> Result<(), LoadError> {
-        let Event { process: name, function, key, value, .. } = event;
+        let Event { process: name, function, key, value, clock, .. } = event;
         let key = key.as_ref().map_or_else(|| REGISTER.to_owned(), Edn::text);
-        let call = parse_call(line, &function, key.clone(), value)?;
+        let call = parse_call(line, &function, key.clone(), value.clone())?;
+        if !call.is_get() {
+            let appends_text = function == "append" && !matches!(value, Some(Edn::List(_)));
+            *self.append_only_keys.entry(key.clone()).or_insert(true) &= appends_text;
+        }
+        self.times.push(OperationTimes { invoked_ns: clock.as_ns(), returned_ns: None });
 
         self.operation_count += 1;
-        let operation = PendingOperation { function, key, number: self.operation_count };
+        let operation =
+            PendingOperation { function, key, number: self.operation_count, line, value };
         let previous = self.pending.insert(process, operation);
         if previous.is_some() {
             let problem = format!(
@@ -254,7 +332,7 @@ impl Processes {
     }
 
     fn complete(&mut self, line: u64, process: u64, event: Event) -> Result<(), LoadError> {
-        let Event { process: name, kind, function, key, value, .. } = event;
+        let Event { process: name, kind, function, key, value, clock } = event;
         let key = key.as_ref().map(Edn::text);
         let fail = |problem: String| LoadError::new(line, problem);
 
@@ -271,6 +349,11 @@ impl Processes {
                 "completes a :{function} operation on process {name}, which invoked \
                  :{invoked_function}"
             )));
+        }
+
+        self.times[invocation.number as usize - 1].returned_ns = clock.as_ns();
+        if kind == Type::Ok {
+            self.check_value(line, &invocation, value.as_ref())?;
         }
 
         let outcome = match kind {
@@ -293,6 +376,67 @@ impl Processes {
         };
         let result = self.history.complete(process, invocation.number, &outcome, line);
         result.map_err(|error| LoadError::from_history_error(line, &error))
+    }
+
+    /// Looks for signs in the value of an `:ok` that the file means something else than was read.
+    fn check_value(
+        &mut self,
+        line: u64,
+        invocation: &PendingOperation,
+        value: Option<&Edn>,
+    ) -> Result<(), LoadError> {
+        // Many clients leave the value out of a write's result.
+        let Some(value) = value.filter(|value| **value != Edn::Nil) else { return Ok(()) };
+        if is_read(&invocation.function) {
+            if matches!(value, Edn::List(_))
+                && self.append_only_keys.get(&invocation.key) == Some(&true)
+            {
+                let problem = "reads a list, but :append concatenates strings here; check a \
+                               list-append history with Elle";
+                return Err(LoadError::new(line, problem));
+            }
+            return Ok(());
+        }
+
+        let invoked = invocation.value.as_ref().unwrap_or(&Edn::Nil);
+        if invocation.function != "delete" && invoked.text() != value.text() {
+            let show =
+                |value: &Edn| escape_control(&ellipsize(&value.to_string(), MAX_VALUE_CHARS));
+            self.changed_values += 1;
+            self.first_changed_value.get_or_insert_with(|| {
+                format!(
+                    "The :ok on line {line} has the value {}, but its :invoke on line {} has {}.",
+                    show(value),
+                    invocation.line,
+                    show(invoked)
+                )
+            });
+        }
+        Ok(())
+    }
+
+    fn notes(&self, properties: &HistoryProperties) -> Vec<String> {
+        let mut notes = Vec::new();
+        if let Some(line) = properties.first_unreadable_time {
+            notes.push(format!(
+                "The :time on line {line} is neither a number nor an RFC 3339 date, so the lines \
+                 were judged in file order."
+            ));
+        }
+        if let Some(line) = self.first_lost_order {
+            notes.push(format!(
+                "Several processes end an operation and begin the next at the :time of line \
+                 {line}. Such operations count as concurrent, which can hide a violation; record \
+                 more precise times."
+            ));
+        }
+        if let Some(first) = &self.first_changed_value {
+            let writes = pluralize(self.changed_values, "write");
+            notes.push(format!(
+                "{first} The values differ in {writes}; the check uses the invoked value."
+            ));
+        }
+        notes
     }
 }
 

@@ -6,7 +6,7 @@ function drawRow(row, places, legible) {
   if (row.event === undefined) return drawFold(row, legible);
   const i = row.event, y = toY(row.y) + sight.pitch / 2;
   const place = places.get(lane[i]), x = place ? place.x : AXIS + 6;
-  const witness = witnesses(broken).indexOf(i);
+  const witness = witnessNumber(i);
   if (legible) drawTime(row, i, y);
   pen.globalAlpha = isFaded(i) && witness < 0 ? 0.4 : 1;
   if (witness >= 0) {

@@ -118,7 +118,7 @@ function showList() {
   const here = Math.max(0, rowOf(sight.cursor)), from = Math.max(0, here - MAX_LISTED / 2);
   const item = (row) => {
     if (row.event === undefined) return make("li", { className: "soft" }, `⋯ ${plural(row.events, "event")} hidden`);
-    const i = row.event, place = witnesses(broken).indexOf(i);
+    const i = row.event, place = witnessNumber(i);
     return make("li", {}, make("button", { onclick: () => choose(i), ariaCurrent: i === sight.cursor },
       make("span", { className: "when" }, seconds(time[i])), make("b", {}, nodes[node[i]]), ` ${phrase(i)}`,
       place < 0 ? null : make("b", { className: "why" }, ...prose(`${place + 1}. ${broken.witnesses[place][2]}`))));

@@ -10,8 +10,10 @@ const nodes = lanes.concat(data.nodes.others);
 /** Per record: its node, its lane (-1 for none), its time, and its cause (-1 for none). */
 const node = new Int32Array(count), lane = new Int32Array(count);
 const time = new Float64Array(count), cause = new Int32Array(count);
-/** Per record: the first record of its step. A step consists of the records of one node at one time. */
-const step = new Int32Array(count);
+/** Per record: the first record of its step. A step is what one node does for one input. */
+const step = Int32Array.from(records.step, (distance, i) => i - distance);
+/** Per first record of a step: its last record. */
+const stepEnd = new Int32Array(count);
 /** Per AppendEntries Send record: the AppendEntry record in the same step, or -1 if there is none. */
 const recordOfSend = new Int32Array(count).fill(-1);
 /** Per record: its first effect, and the next effect of its own cause, or -1 for none. */
@@ -27,15 +29,13 @@ const parsedBodies = [];
 
 (function decode() {
   let now = data.start;
-  const open = nodes.map(() => -1), appends = new Map();
+  const appends = new Map();
   for (let i = 0; i < count; i++) {
     const [whose, where] = records.places[records.place[i]];
     now = i ? now + records.time[i] : now;
     [node[i], lane[i], time[i]] = [whose, where ?? -1, now];
     cause[i] = records.cause[i] ? i - records.cause[i] : -1;
-    const before = open[whose];
-    step[i] = before >= 0 && time[before] === now && !isReceive(i) ? before : i;
-    open[whose] = step[i];
+    stepEnd[step[i]] = i;
     if (lane[i] >= 0) inLane[lane[i]].push(i);
     if (action(i) === "AppendEntry") appends.set(`${whose} ${field(i, "to")}`, i);
     if (action(i) === "Send" && field(i, "kind") === "AppendRequest") {
@@ -52,7 +52,7 @@ const parsedBodies = [];
 })();
 
 /** Whether this is a run of a user's own protocol. */
-const isOwnProtocol = [...new Set(records.action)].some((one) => data.actions[one][1] === "utrace" || data.actions[one][0] === "RpcSend");
+const isOwnProtocol = data.isOwnProtocol;
 
 /** Per record of such a run: the method of its call, or "". Everything that Raft does counts as one method. */
 const methodOf = Array.from({ length: isOwnProtocol ? count : 0 }, (_, i) => action(i).startsWith("Rpc")
@@ -84,7 +84,7 @@ function field(i, name) {
 /** Returns the effects of a record, or of the message that it describes. */
 function effectsOf(i) {
   const effects = [];
-  for (let sent = i; sent < count && time[sent] === time[i]; sent++) {
+  for (let sent = i; sent <= stepEnd[step[i]]; sent++) {
     if (sent !== i && recordOfSend[sent] !== i) continue;
     for (let effect = firstEffect[sent]; effect >= 0; effect = nextEffect[effect]) effects.push(effect);
   }
@@ -94,7 +94,7 @@ function effectsOf(i) {
 /** Returns the effects of all records in a step. */
 function effectsOfStep(i) {
   const effects = [];
-  for (let j = step[i]; j < count && time[j] === time[i]; j++) if (step[j] === step[i]) effects.push(...effectsOf(j));
+  for (let j = step[i]; j <= stepEnd[step[i]]; j++) if (step[j] === step[i]) effects.push(...effectsOf(j));
   return [...new Set(effects)].filter((effect) => step[effect] !== step[i]);
 }
 

@@ -2,7 +2,7 @@
 // moment, and the clients' operations. Strings from the trace are always inserted as text, never as markup.
 
 function showVerdict() {
-  const { overall, held, notChecked, waived, obligations, unknown, broken: all } = data.verdict;
+  const { overall, held, notChecked, partlyChecked, waived, obligations, unknown, broken: all } = data.verdict;
   const place = all.indexOf(broken);
   // "run" is not a rule: the trace itself says that the run failed.
   const failed = broken && broken.rule === "run";
@@ -10,9 +10,10 @@ function showVerdict() {
   byId("verdict").className = overall;
   byId("verdict").textContent = waived.length ? `${badge} (waived: ${waived.join(" ")})` : badge;
   const skipped = notChecked ? `${plural(notChecked, "rule")} could not be checked with these events. ` : "";
-  const passed = `${plural(held, "rule")} held, ${plural(obligations, "obligation")} met. ${skipped}The other rules did not apply.`;
+  const partial = partlyChecked ? `${plural(partlyChecked, "rule")} could be checked only in part. ` : "";
+  const passed = `${plural(held, "rule")} held, ${plural(obligations, "obligation")} met. ${skipped}${partial}The other rules did not apply.`;
   const sentence = broken ? broken.sentence
-    : overall === "pass" ? (notChecked || waived.length ? "No rule was violated." : "Every rule held.") : "No violation was found, but some rules could not be judged.";
+    : overall === "pass" ? (notChecked || partlyChecked || waived.length ? "No rule was violated." : "Every rule held.") : "No violation was found, but some rules could not be judged.";
   const expected = broken ? (broken.expected ? `Expected: ${broken.expected}` : "")
     : overall === "pass" ? passed : `${unknown[0][0]}: ${unknown[0][1].replace(/\.$/, "")}.`;
   const rule = failed ? (isOwnProtocol ? "" : "No rule was violated before the failure.") : broken ? `${broken.rule}: ${broken.says}${broken.source && ` (${broken.source})`}` : "";
@@ -29,6 +30,9 @@ function showVerdict() {
 
 /** Names what the witnesses show. A run can fail although no rule was violated. */
 function problemName() { return broken?.rule === "run" ? "failure" : "violation"; }
+
+/** Returns the index of an event among all witnesses, including those that are not on the page, or -1. */
+function witnessNumber(i) { return broken?.witnesses.findIndex(([event]) => event === i) ?? -1; }
 
 function showStory() {
   if (!broken || !broken.witnesses.length) return fill(byId("story"));

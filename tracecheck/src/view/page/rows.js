@@ -155,7 +155,7 @@ function layOut(broken) {
   marks = new Map();
   for (const { from, term } of termChanges) {
     let i = from;
-    while (i < count && place[i] < 0 && time[i] === time[from]) i++;
+    while (i <= stepEnd[step[from]] && place[i] < 0) i++;
     if (i < count && step[i] === step[from] && place[i] >= 0) marks.set(i, term);
   }
 }

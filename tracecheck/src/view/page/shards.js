@@ -9,7 +9,7 @@ let highlighted = isSharded ? data.shards.focus : null;
 
 /** Whether a record names a shard, or an operation on one of its keys. */
 function isAboutShard(i, shard) {
-  return field(i, "shard") === String(shard) || about(i).some((op) => op.key?.endsWith(shard));
+  return field(i, "shard") === String(shard) || about(i).some((op) => op.shard === shard);
 }
 
 function isHighlighted(i) { return highlighted !== null && isAboutShard(i, highlighted); }

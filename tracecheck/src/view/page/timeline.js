@@ -8,7 +8,8 @@ const TIMELINE_HEAD = 24, TIMELINE_MARGIN = 10;
 /** Browsers limit the size of a canvas. */
 const MAX_TIMELINE_HEIGHT = 8000;
 
-const runEnd = time.reduce((latest, t) => Math.max(latest, t), data.start + 1);
+const runStart = time.reduce((earliest, t) => Math.min(earliest, t), data.start);
+const runEnd = time.reduce((latest, t) => Math.max(latest, t), runStart + 1);
 const bars = answers.bars.map(([kind, row, from, to, label, term, subject]) => ({
   kind, row: answers.texts[row], from, label: answers.texts[label], term, subject,
   start: time[from], end: to === null ? runEnd : Math.max(time[from], time[to]),
@@ -19,7 +20,7 @@ const barRows = groupBars();
 const barPitch = Math.min(barRows.length > 20 ? 13 : 24, MAX_TIMELINE_HEIGHT / barRows.length);
 const namesWidth = 14 + 6.5 * barRows.reduce((longest, row) => Math.max(longest, row.name.length), 6);
 /** The visible times, and the bar that the pointer or the keyboard has selected. */
-const period = { start: data.start, end: runEnd, bar: null };
+const period = { start: runStart, end: runEnd, bar: null };
 
 /** Returns the rows: leaders, servers, the clients of the counterexample, and the other clients. */
 function groupBars() {
@@ -45,8 +46,8 @@ function xToTime(x) { return period.start + (x - namesWidth) / plotWidth() * (pe
 
 /** Shows a period of this length, as far as it is within the run. */
 function setPeriod(start, length) {
-  const clamped = Math.min(runEnd - data.start, Math.max(length, data.lines ? 4 : 1e6));
-  period.start = Math.min(Math.max(data.start, start), runEnd - clamped);
+  const clamped = Math.min(runEnd - runStart, Math.max(length, data.lines ? 4 : 1e6));
+  period.start = Math.min(Math.max(runStart, start), runEnd - clamped);
   period.end = period.start + clamped;
   refresh();
 }

@@ -1,0 +1,268 @@
+//! Follows the requests of each attempt to become the leader, and their replies.
+
+use crate::attempts::{Attempt, Phase};
+use rustc_hash::FxHashMap;
+use std::collections::{BTreeMap, VecDeque};
+use tracecheck_schema::{Event, Kind, Record, Says, Server, Term};
+
+/// The exchanges of each attempt, by the position of its start. A request that is repeated or
+/// duplicated has several. A candidate's vote for itself is an exchange without messages.
+#[derive(Default)]
+pub(super) struct Exchanges(FxHashMap<usize, Vec<Exchange>>);
+
+/// A request to one voter, and how far it got. Numbers are positions of records.
+#[derive(Clone, Copy)]
+pub(super) struct Exchange {
+    pub(super) voter: Server,
+    pub(super) sent: Option<usize>,
+    pub(super) received: Option<usize>,
+    pub(super) decision: Option<Decision>,
+    pub(super) reply_sent: Option<usize>,
+    pub(super) reply_received: Option<usize>,
+}
+
+/// A voter's decision, and the record that shows it.
+#[derive(Clone, Copy)]
+pub(super) struct Decision {
+    pub(super) position: usize,
+    pub(super) is_granted: bool,
+}
+
+/// The start of an attempt, and the index of one of its exchanges.
+#[derive(Clone, Copy)]
+struct ExchangeId {
+    attempt: usize,
+    exchange: usize,
+}
+
+/// The requests of one phase from a candidate to a voter, and their replies.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Link {
+    candidate: Server,
+    voter: Server,
+    phase: Phase,
+}
+
+#[derive(Default)]
+struct Collector {
+    exchanges: Exchanges,
+    /// The starts of the attempts by candidate, term and phase, in ascending order.
+    starts: BTreeMap<(Server, Term, Phase), Vec<usize>>,
+    /// The exchange of each sent message, by position.
+    messages: FxHashMap<usize, ExchangeId>,
+    /// The request that each voter is handling.
+    handling: BTreeMap<Link, ExchangeId>,
+    /// Decided requests whose replies are not sent yet. They wait for the disk, and leave in order.
+    unsent: BTreeMap<Link, VecDeque<ExchangeId>>,
+}
+
+pub(super) fn collect(
+    attempts: &[Attempt],
+    records: &[Record],
+    causes: &[Option<usize>],
+) -> Exchanges {
+    let mut collector = Collector::default();
+    for &Attempt { candidate, term, phase, start, .. } in attempts {
+        collector.starts.entry((candidate, term, phase)).or_default().push(start);
+    }
+    for (position, record) in records.iter().enumerate() {
+        if let Event::Crash { server_id } | Event::ServerStart { server_id } = record.event {
+            collector.unsent.retain(|link, _| link.voter != server_id);
+        } else if let Some(server) = record.server() {
+            collector.follow_message(server, position, record, causes[position]);
+        }
+    }
+    collector.exchanges
+}
+
+/// Returns the phase to which a request for a vote, or its reply, belongs.
+fn phase_of(kind: Kind) -> Phase {
+    match kind {
+        Kind::PreVoteRequest | Kind::PreVoteReply => Phase::PreVote,
+        _ => Phase::Election,
+    }
+}
+
+impl Collector {
+    /// Advances the exchange to which this record belongs, if any.
+    fn follow_message(
+        &mut self,
+        server: Server,
+        position: usize,
+        record: &Record,
+        cause: Option<usize>,
+    ) {
+        let delivered = cause.and_then(|cause| self.messages.get(&cause)).copied();
+        match record.event {
+            // The request travels to the voter.
+            Event::Send {
+                kind: kind @ (Kind::PreVoteRequest | Kind::VoteRequest),
+                to,
+                term,
+                ..
+            } => {
+                let link = Link { candidate: server, voter: to, phase: phase_of(kind) };
+                self.send_request(link, term, position);
+            }
+            Event::Recv {
+                kind: kind @ (Kind::PreVoteRequest | Kind::VoteRequest),
+                from,
+                term,
+                ..
+            } => {
+                let link = Link { candidate: from, voter: server, phase: phase_of(kind) };
+                // Without a Send, the cause still shows which attempt sent the request.
+                let id = delivered.or_else(|| self.add_exchange(link, term, cause?));
+                self.receive_request(link, position, id);
+            }
+
+            // The voter decides.
+            Event::PreVoteConfirm { candidate_server_id: candidate, term, .. }
+            | Event::PreVoteReject { candidate_server_id: candidate, term, .. } => {
+                let link = Link { candidate, voter: server, phase: Phase::PreVote };
+                let is_granted = matches!(record.event, Event::PreVoteConfirm { .. });
+                self.decide(link, term, Decision { position, is_granted });
+            }
+            Event::VoteConfirm { candidate_server_id: candidate, term, .. }
+            | Event::VoteReject { candidate_server_id: candidate, term, .. } => {
+                let link = Link { candidate, voter: server, phase: Phase::Election };
+                let is_granted = matches!(record.event, Event::VoteConfirm { .. });
+                self.decide(link, term, Decision { position, is_granted });
+            }
+
+            // The reply travels back.
+            Event::Send {
+                kind: kind @ (Kind::PreVoteReply | Kind::VoteReply),
+                to,
+                says,
+                votes_for,
+                ..
+            } => {
+                let link = Link { candidate: to, voter: server, phase: phase_of(kind) };
+                let is_granted = match says {
+                    Some(Says::Granted(is_granted)) => Some(is_granted),
+                    _ if votes_for == Some(to) => Some(true),
+                    _ => None,
+                };
+                self.send_reply(link, position, is_granted);
+            }
+            Event::Recv { kind: Kind::PreVoteReply | Kind::VoteReply, .. } => {
+                if let Some(id) = delivered {
+                    self.exchanges.get_mut(id).reply_received.get_or_insert(position);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn send_request(&mut self, link: Link, term: Term, position: usize) {
+        let Some(id) = self.add_exchange(link, term, position) else { return };
+        self.exchanges.get_mut(id).sent = Some(position);
+        self.messages.insert(position, id);
+    }
+
+    fn receive_request(&mut self, link: Link, position: usize, delivered: Option<ExchangeId>) {
+        self.handling.remove(&link);
+        let Some(mut id) = delivered else { return };
+
+        // Give a duplicate its own exchange, because the voter decides and replies again.
+        let original = *self.exchanges.get_mut(id);
+        if original.received.is_some() {
+            let duplicate = Exchange { sent: original.sent, ..Exchange::new(original.voter) };
+            id = self.exchanges.push(id.attempt, duplicate);
+        }
+
+        self.exchanges.get_mut(id).received = Some(position);
+        self.handling.insert(link, id);
+    }
+
+    fn decide(&mut self, link: Link, term: Term, decision: Decision) {
+        // Add an exchange if no request was seen. Other recorders write only the decision.
+        let handled = self.handling.remove(&link);
+        let Some(id) = handled.or_else(|| self.add_exchange(link, term, decision.position)) else {
+            return;
+        };
+        self.exchanges.get_mut(id).decision = Some(decision);
+        self.unsent.entry(link).or_default().push_back(id);
+    }
+
+    fn send_reply(&mut self, link: Link, position: usize, is_granted: Option<bool>) {
+        // Skip the decisions that this reply contradicts: a voter may refuse without replying.
+        let unsent = self.unsent.entry(link).or_default();
+        while unsent.len() > 1
+            && is_granted.is_some_and(|it| it != self.exchanges.get_mut(unsent[0]).is_granted())
+        {
+            unsent.pop_front();
+        }
+
+        // The reply belongs to the oldest decision, or else to the request that is being handled.
+        let decided = unsent.pop_front();
+        let Some(id) = decided.or_else(|| self.handling.remove(&link)) else { return };
+        self.messages.insert(position, id);
+
+        // Take a missing decision from the reply. A server that the test plays records only its
+        // messages.
+        let exchange = self.exchanges.get_mut(id);
+        exchange.reply_sent = Some(position);
+        if let Some(is_granted) = is_granted {
+            exchange.decision.get_or_insert(Decision { position, is_granted });
+        }
+    }
+
+    /// Adds an exchange to the candidate's latest attempt for this term as of this position.
+    fn add_exchange(&mut self, link: Link, term: Term, position: usize) -> Option<ExchangeId> {
+        let starts = self.starts.get(&(link.candidate, term, link.phase))?;
+        let attempt = *starts[..starts.partition_point(|start| *start <= position)].last()?;
+        Some(self.exchanges.push(attempt, Exchange::new(link.voter)))
+    }
+}
+
+impl Exchange {
+    fn new(voter: Server) -> Exchange {
+        Exchange {
+            voter,
+            sent: None,
+            received: None,
+            decision: None,
+            reply_sent: None,
+            reply_received: None,
+        }
+    }
+
+    pub(super) fn is_granted(&self) -> bool {
+        self.decision.is_some_and(|decision| decision.is_granted)
+    }
+
+    /// Whether the candidate received this grant before the attempt ended.
+    pub(super) fn counts_for(&self, attempt: &Attempt) -> bool {
+        self.is_granted() && self.reply_received.is_some_and(|reply| attempt.is_in_time(reply))
+    }
+}
+
+impl Exchanges {
+    /// Returns the exchanges of an attempt with the other servers.
+    pub(super) fn of(&self, attempt: &Attempt) -> impl Iterator<Item = &Exchange> {
+        let candidate = attempt.candidate;
+        self.0.get(&attempt.start).into_iter().flatten().filter(move |it| it.voter != candidate)
+    }
+
+    /// Returns the exchange with this voter that got furthest; the earliest one if several did.
+    pub(super) fn best(&self, attempt: &Attempt, voter: Server) -> Option<&Exchange> {
+        // Search backwards, because `max_by_key` returns the last of equal items.
+        let exchanges = self.0.get(&attempt.start)?.iter().rev().filter(|it| it.voter == voter);
+        exchanges.max_by_key(|it| {
+            let progress = [it.received, it.reply_sent, it.reply_received].iter().flatten().count();
+            (it.counts_for(attempt), it.is_granted(), it.decision.is_some(), progress)
+        })
+    }
+
+    fn push(&mut self, attempt: usize, exchange: Exchange) -> ExchangeId {
+        let exchanges = self.0.entry(attempt).or_default();
+        exchanges.push(exchange);
+        ExchangeId { attempt, exchange: exchanges.len() - 1 }
+    }
+
+    fn get_mut(&mut self, id: ExchangeId) -> &mut Exchange {
+        &mut self.0.entry(id.attempt).or_default()[id.exchange]
+    }
+}
