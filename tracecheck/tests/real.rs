@@ -7,7 +7,7 @@ use tracecheck::schema::{Event, KitEvent, KvCall, KvKind, Node, Op, Record, Stam
 use tracecheck::{Offline, Verdict};
 
 /// Returns the run as real processes record it, which is without a controller.
-fn real(script: Script) -> Script {
+pub(crate) fn real(script: Script) -> Script {
     let mut script = script.on_real_clocks();
     script.records.retain(|record| record.at.node != Node::Run);
     script
@@ -19,7 +19,7 @@ fn with_seed(mut script: Script, seed: u64) -> Script {
 }
 
 /// Returns the verdict on one rule for the files of several processes.
-fn verdict(script: &Script, rule: &str) -> Verdict {
+pub(crate) fn verdict(script: &Script, rule: &str) -> Verdict {
     let mut judge = Offline::merging(&script.header);
     for (line, record) in (2..).zip(&script.records) {
         judge.push(line, record.clone());

@@ -6,9 +6,9 @@
 //! carry no vector clock, and are not the first after a node's start. Some rules skip those.
 
 use crate::context::Context;
-use crate::coverage::Coverage;
+use crate::coverage::{Coverage, Extent};
 use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
-use crate::rules::{UnknownRule, design, rules};
+use crate::rules::{UnknownRule, design, handling, rules};
 use crate::verdict::{NotChecked, Verdict, Verdicts, Violation};
 use crate::wording::pluralize;
 use raftlab_types::sorted::SortedMap;
@@ -93,6 +93,15 @@ impl ActiveRule {
         }
     }
 
+    /// Says what the trace lacks if the rule may have overlooked a violation.
+    fn unchecked_part(&self, coverage: &Coverage) -> Option<NotChecked> {
+        if coverage.is_kit || self.tally.failure.is_some() {
+            return None;
+        }
+        let missing = coverage.missing(self.info.needs, self.info.events(), Extent::Whole);
+        (!missing.is_empty()).then_some(NotChecked { rule: self.info, missing })
+    }
+
     fn violation(&self) -> Option<Violation> {
         self.tally.failure.as_ref().map(|failure| Violation::new(self.info, failure))
     }
@@ -129,7 +138,7 @@ impl Judge {
         if !required.contains(&"K3")
             && let Some(active) = self.active.iter_mut().find(|active| active.info.id == "K3")
         {
-            active.rule = crate::rules::handling::results_only();
+            active.rule = handling::results_only();
         }
         for id in ["K1", "K2"] {
             if !required.contains(&id) {
@@ -148,26 +157,28 @@ impl Judge {
 
     /// Creates the coverage of another recorder, before any of its records are known.
     pub(crate) fn empty_coverage(&self, declared: Option<&[Action]>) -> Coverage {
-        Coverage::new(declared, self.cx.real_disks)
+        let servers = self.cx.all_servers.iter().copied();
+        let scripted = servers.filter(|server| !self.cx.is_judged(*server)).collect();
+        Coverage::new(declared, self.cx.real_disks, scripted)
     }
 
     /// Keeps only the rules that can be checked with these events. Must precede the first record.
-    pub(crate) fn restrict(&mut self, coverage: Coverage) {
-        self.cx.coverage = coverage;
+    pub(crate) fn restrict(&mut self, mut coverage: Coverage) {
+        coverage.finish(self.cx.lost_tails);
         self.cx.real_disks &= coverage.shows_disks();
 
         for mut active in std::mem::take(&mut self.active) {
-            let missing = coverage.missing_for(active.info.id);
+            let missing = coverage.missing(active.info.needs, &[], Extent::Part);
             if !missing.is_empty() {
                 self.not_checked.push(NotChecked { rule: active.info, missing });
                 continue;
             }
-            let shows_requests = coverage.has(Action::KvSend) && coverage.has(Action::KvRecv);
-            if active.info.id == "K3" && !shows_requests {
+            if active.info.id == "K3" && !coverage.meets(handling::MESSAGES) {
                 active.rule = design::requests::order_only();
             }
             self.active.push(active);
         }
+        self.cx.coverage = coverage;
         self.rules_by_action = index_by_action(&self.active, &self.cx);
     }
 
@@ -231,6 +242,16 @@ impl Judge {
         true
     }
 
+    /// Iterates over the IDs of the rules that have been violated so far.
+    pub(crate) fn violated_rules(&self) -> impl Iterator<Item = &'static str> {
+        let violated = self.active.iter().filter(|active| active.tally.failure.is_some());
+        violated.map(|active| active.info.id)
+    }
+
+    pub(crate) fn context(&self) -> &Context {
+        &self.cx
+    }
+
     /// Returns how the run ended according to `RunEnd`. Without that record, the trace is
     /// truncated.
     pub fn end(&self) -> End {
@@ -242,13 +263,21 @@ impl Judge {
     }
 
     /// Ends the run and returns the verdicts.
-    pub fn finish(mut self, end: End) -> Verdicts {
+    pub fn finish(self, end: End) -> Verdicts {
+        let (verdicts, _) = self.finish_with_context(end);
+        verdicts
+    }
+
+    pub(crate) fn finish_with_context(mut self, end: End) -> (Verdicts, Context) {
         let mut verdicts = Vec::with_capacity(self.active.len());
+        let mut partly_checked = Vec::new();
         for mut active in self.active.drain(..) {
             active.finish(&mut self.cx, end);
+            partly_checked.extend(active.unchecked_part(&self.cx.coverage));
             verdicts.push((active.info, verdict(&self.cx, end, &active)));
         }
-        Verdicts { verdicts, not_checked: self.not_checked }
+        let not_checked = self.not_checked;
+        (Verdicts { verdicts, waived: Vec::new(), partly_checked, not_checked }, self.cx)
     }
 }
 

@@ -66,15 +66,17 @@ impl Verdict {
 pub struct NotChecked {
     /// The rule.
     pub rule: &'static RuleInfo,
-    /// The names of the missing events, and `state` if records have no state.
+    /// The names of the missing events, followed by those of missing fields, such as `state`.
     pub missing: Vec<&'static str>,
 }
 
 /// The verdicts of one run, in catalogue order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdicts {
+    pub(crate) waived: Vec<&'static RuleInfo>,
     pub(crate) verdicts: Vec<(&'static RuleInfo, Verdict)>,
     pub(crate) not_checked: Vec<NotChecked>,
+    pub(crate) partly_checked: Vec<NotChecked>,
 }
 
 impl Verdicts {
@@ -99,9 +101,20 @@ impl Verdicts {
         &self.not_checked
     }
 
+    /// Returns the rules that have a verdict, but may have overlooked a violation in what the
+    /// trace's recorder does not write.
+    pub fn partly_checked(&self) -> &[NotChecked] {
+        &self.partly_checked
+    }
+
     /// Returns the verdict on one rule, or `None` if the rule was not judged.
     pub fn get(&self, id: &str) -> Option<&Verdict> {
         self.iter().find(|(info, _)| info.id == id).map(|(_, verdict)| verdict)
+    }
+
+    /// Returns the rules that have no verdict, because they were [waived](crate::Offline::waiving).
+    pub fn waived(&self) -> &[&'static RuleInfo] {
+        &self.waived
     }
 
     /// Iterates over the violations, in catalogue order.

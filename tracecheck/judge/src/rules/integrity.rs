@@ -23,6 +23,7 @@ Either the kit has a bug, or lines were removed from the file. RunEnd contains t
 missing records at the end are detected as well.",
     example: include_str!("examples/T1.jsonl"),
     wants: Wants::Everything,
+    needs: &[],
     make: || Box::new(SequenceNumbers),
 };
 
@@ -49,10 +50,18 @@ impl Rule for SequenceNumbers {
                 };
                 format!("In incarnation {} of {}, {missing} missing.", at.inc, at.node)
             }
-            Some(StampError::MissingIncarnation { .. }) if cx.lost_tails => {
+            Some(StampError::MissingIncarnation { after }) if cx.lost_tails => {
                 // A process that is killed immediately after starting writes no records.
                 return tally.unknown(|| {
-                    format!("there are no records from {} before incarnation {}", at.node, at.inc)
+                    let since = if after == 0 {
+                        String::new()
+                    } else {
+                        format!("after incarnation {after} and ")
+                    };
+                    format!(
+                        "there are no records from {} {since}before incarnation {}",
+                        at.node, at.inc
+                    )
                 });
             }
             Some(StampError::MissingIncarnation { after: 0 }) => {
@@ -112,6 +121,7 @@ If the sender was killed, its last records may never have been written. In that 
 The clients of a real cluster need not write a trace, so their requests need no cause.",
     example: include_str!("examples/T2.jsonl"),
     wants: Wants::Everything,
+    needs: &[],
     make: || Box::new(Causes::default()),
 };
 
@@ -204,6 +214,7 @@ two differ, either the recorder merged a clock incorrectly or a cause is wrong, 
 be trusted.",
     example: include_str!("examples/T3.jsonl"),
     wants: Wants::Everything,
+    needs: &[],
     make: || Box::new(Clocks),
 };
 

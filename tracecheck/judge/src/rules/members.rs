@@ -8,6 +8,10 @@
 //! others are *judged*.
 
 use crate::context::{Context, EntryLookup, Log, PerServer};
+use crate::needs::Need::{Events, If};
+use crate::needs::{
+    CAUSES, CONFIGURATIONS, INSTALLS, Occasion, REQUESTS, SCRIPTED_LOGS, STATES, SYNCS,
+};
 use crate::quorum::{Configuration, ServerSet};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_and;
@@ -31,6 +35,7 @@ The same is true if the sets differ by only one server.
 Common bugs: appending the new set of voters directly; a joint configuration without the old voters.",
     example: include_str!("examples/M1.jsonl"),
     wants: Wants::Only(&[Action::ConfigEntry]),
+    needs: &[Events(&[Action::CoordCommit]), CONFIGURATIONS, STATES, CAUSES],
     make: || Box::new(SafeTransitions),
 };
 
@@ -75,8 +80,17 @@ fn appended_configuration<'a>(
     }
 
     let new = Configuration::from_sets(voters, voters_outgoing, learners);
-    let (old_index, old) = cx.members.configuration_of(leader);
+    let in_same_write = cx.members.unwritten_before(log, index, entry_term);
+    let (old_index, old) = in_same_write.unwrap_or_else(|| cx.members.configuration_of(leader));
+    if is_no_op(cx, old, &new) {
+        return None;
+    }
     Some(AppendedConfiguration { leader, state, log, index, new, old_index, old })
+}
+
+/// Whether an entry only repeats the configuration. Other Rafts begin a term with such an entry.
+fn is_no_op(cx: &Context, old: &Configuration, new: &Configuration) -> bool {
+    !cx.coverage.is_kit && old == new
 }
 
 pub(super) fn format_servers(servers: &ServerSet) -> String {
@@ -97,7 +111,7 @@ impl Rule for SafeTransitions {
             // Switching to either set is safe: a majority of either set overlaps every joint
             // quorum.
             (true, false) => new.voters == old.voters || new.voters == old.outgoing,
-            (true, true) => new == *old,
+            (true, true) => new.voters == old.voters && new.outgoing == old.outgoing,
             (false, false) => new.voters.count_differences(&old.voters) <= 1,
         };
         if allowed {
@@ -142,6 +156,7 @@ Common bugs: comparing the last change with the lastApplied of an earlier term; 
 two conditions, as the thesis originally did.",
     example: include_str!("examples/M2.jsonl"),
     wants: Wants::Only(&[Action::ConfigEntry, Action::CoordCommit]),
+    needs: &[Events(&[Action::CoordCommit]), CONFIGURATIONS, STATES, CAUSES, If(Occasion::RealDisks, &[SYNCS])],
     make: || Box::new(OneChangeAtATime),
 };
 
@@ -177,7 +192,7 @@ fn check_first_commit(cx: &Context, record: &Record) -> Option<Failure> {
     let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return None };
     let [old, new, ..] = cx.members.used_in_step(leader) else { return None };
     let is_first = entry_term == term && cx.log(leader)?.term_at(index.checked_sub(1)?)? < term;
-    if !is_first {
+    if !is_first || is_no_op(cx, &old.configuration, &new.configuration) {
         return None;
     }
 
@@ -253,6 +268,7 @@ configuration when its entry is replaced.",
         Action::CoordFail,
         Action::TimerFired,
     ]),
+    needs: &[Events(&[Action::ConfigChange]), CONFIGURATIONS, STATES],
     make: || Box::new(UsesLatestConfiguration::default()),
 };
 
@@ -391,6 +407,7 @@ little if the log has ten million entries.",
         Action::Restored,
         Action::Send,
     ]),
+    needs: &[Events(&[Action::CoordCommit, Action::AppendConfirm]), CONFIGURATIONS, REQUESTS, SCRIPTED_LOGS, INSTALLS, STATES],
     make: || Box::new(LearnersCatchUp::default()),
 };
 

@@ -1,8 +1,10 @@
 //! How a server starts, joins and becomes a candidate (S1 to S3).
 
 use crate::context::{Context, PerServer};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{ARRIVALS, STATES, VOTERS};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, Term};
+use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, Term, Trace};
 
 pub(crate) const S1: RuleInfo = RuleInfo {
     id: "S1",
@@ -15,32 +17,14 @@ ServerStart also contains the state that the server read from disk, which other 
 A common bug is work that happens before the start, for example in a task that is spawned too early.",
     example: include_str!("examples/S1.jsonl"),
     wants: Wants::Everything,
+    needs: &[Events(&[Action::ServerStart])],
     make: || Box::new(ServerStarts::default()),
 };
 
 #[derive(Default)]
 struct ServerStarts {
-    /// Whether the incarnation has only recorded events that no rule of Raft reads.
-    is_starting: PerServer<bool>,
-}
-
-impl ServerStarts {
-    /// Whether this record must be its incarnation's ServerStart. In the kit's traces, that is the
-    /// first record. Another recorder may write Logged events before it.
-    fn expects_start(&mut self, cx: &Context, record: &Record) -> bool {
-        if cx.coverage.is_kit {
-            return cx.begins_incarnation();
-        }
-        let Some(server) = record.server() else { return cx.begins_incarnation() };
-
-        let is_starting = self.is_starting.get_mut(server);
-        if !cx.begins_incarnation() && !*is_starting {
-            return false;
-        }
-        let is_logged = record.event.action() == Action::Logged;
-        *is_starting = is_logged;
-        !is_logged
-    }
+    /// For another recorder, the last incarnation in which each server recorded an event of Raft.
+    started: PerServer<Option<u32>>,
 }
 
 impl Rule for ServerStarts {
@@ -50,7 +34,17 @@ impl Rule for ServerStarts {
 
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let is_start = matches!(record.event, Event::ServerStart { .. });
-        let expects_start = self.expects_start(cx, record);
+        let expects_start = match record.server() {
+            // Another recorder may write its own events first.
+            Some(server) if !cx.coverage.is_kit && cx.is_judged(server) => {
+                if record.event.action().trace() == Trace::Utrace {
+                    return;
+                }
+                let previous = self.started.get_mut(server).replace(record.at.inc);
+                previous != Some(record.at.inc)
+            }
+            _ => cx.begins_incarnation(),
+        };
         if !is_start && !expects_start {
             return;
         }
@@ -97,6 +91,7 @@ crash.
 A common bug is to record them again whenever the server catches up after a partition.",
     example: include_str!("examples/S2.jsonl"),
     wants: Wants::Only(&[Action::ServerJoining, Action::ServerJoined]),
+    needs: &[Events(&[Action::ServerJoining])],
     make: || Box::new(ServerJoins::default()),
 };
 
@@ -179,6 +174,7 @@ candidate, even though this second timeout is what resolves a split vote.",
         Action::Recv,
         Action::Crash,
     ]),
+    needs: &[Events(&[Action::CoordFail, Action::Proposal]), VOTERS, InPart(&[STATES, ARRIVALS])],
     make: || Box::new(Candidacies::default()),
 };
 
@@ -212,6 +208,12 @@ impl Candidacies {
         let Some(previous) = previous.filter(|previous| previous.at.inc == record.at.inc) else {
             return;
         };
+
+        // Without Recv events, only its state shows that a message brought a higher term.
+        let is_follower = record.state.is_some_and(|state| state.role == Role::Follower);
+        if !cx.coverage.has(Action::Recv) && is_follower && timeout.term > previous.term {
+            return tally.met();
+        }
 
         let failure = Failure::new(
             format!(

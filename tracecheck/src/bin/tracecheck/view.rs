@@ -4,6 +4,7 @@
 use crate::Status;
 use crate::files::InputError;
 use crate::input::name_of_run;
+use crate::linearizable::{self, Detail, HistoryOptions};
 use crate::log::parse_time;
 use crate::output::{Output, print_error};
 use crate::questions::{CONTINUATION_EVENTS, Run};
@@ -13,13 +14,14 @@ use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use tracecheck::answers::Comparison;
-use tracecheck::cli::checker::Checked;
-use tracecheck::linear::formats::Loaded;
+use tracecheck::cli::check::describe_waivers;
+use tracecheck::cli::checker::{Checked, Waivers};
+use tracecheck::linear::formats::{Annotations, Loaded, value};
 use tracecheck::otlp::Spans;
 use tracecheck::read::NS_PER_LINE;
 use tracecheck::shiviz::{PARSER, Shiviz};
 use tracecheck::view::{Options, Page, View, history};
-use tracecheck::{Overall, Verdicts, Violation};
+use tracecheck::{Overall, Verdict, Verdicts, Violation};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -30,10 +32,12 @@ pub(crate) struct Args {
     /// Output file; written next to the trace by default.
     #[arg(short, long, value_name = "HTML")]
     output: Option<PathBuf>,
+    #[command(flatten)]
+    waivers: Waivers,
     /// Open the page in the browser.
     #[arg(long)]
     open: bool,
-    /// Start at this time in seconds, or at this line of another tool's file. Useful when a run has
+    /// Start at this time in seconds, or at this line of a file without times. Useful when a run has
     /// too many events for one page.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
@@ -43,6 +47,8 @@ pub(crate) struct Args {
     /// Trace of an earlier run of the same seed; open the page at the first difference from it.
     #[arg(long, value_name = "BEFORE")]
     compare: Option<String>,
+    #[command(flatten)]
+    history: HistoryOptions,
 }
 
 #[derive(clap::Args)]
@@ -70,7 +76,7 @@ enum ExportFormat {
 /// A page, and what the command reports about it.
 struct BuiltPage {
     page: Page,
-    verdicts: Verdicts,
+    verdict: String,
     /// Why the input could not be read to its end.
     truncation: Option<String>,
 }
@@ -82,7 +88,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     }
     let target = output_path(&inputs, args.output.as_deref(), "html")?;
 
-    let BuiltPage { page, verdicts, truncation } = match build_page(args) {
+    let BuiltPage { page, verdict, truncation } = match build_page(args) {
         Ok(done) => done,
         Err((problem, status)) => {
             print_error(&problem);
@@ -92,7 +98,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     fs::write(&target, &page.html).with_context(|| write_error_message(&target))?;
 
     let display_path = target.display();
-    out.line(&format!("{display_path}: {} events, {}", page.events, describe_verdicts(&verdicts)))?;
+    out.line(&format!("{display_path}: {} events, {verdict}", page.events))?;
     if let Some(omitted_note) = omitted_events_note(&page) {
         out.paragraph("", &omitted_note)?;
     }
@@ -109,11 +115,15 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     Ok(if truncation.is_some() { Status::Unknown } else { Status::Pass })
 }
 
-fn describe_verdicts(verdicts: &Verdicts) -> String {
-    match (verdicts.overall(), verdicts.failed().next()) {
+fn describe_verdicts(verdicts: &Verdicts, earliest_first: &[Violation]) -> String {
+    match (verdicts.overall(), earliest_first.first()) {
         (_, Some(violation)) if violation.rule.id == "run" => "the run failed".to_owned(),
         (_, Some(violation)) => format!("{} was violated", violation.rule.id),
         (Overall::Pass, None) => match verdicts.not_checked().len() {
+            0 if !verdicts.partly_checked().is_empty() => {
+                "no rule was violated, but some were checked only in part".to_owned()
+            }
+            0 if !verdicts.waived().is_empty() => "every other rule held".to_owned(),
             0 => "every rule held".to_owned(),
             count => format!("no rule was violated, and {count} were not checked"),
         },
@@ -137,52 +147,67 @@ fn build_page(args: &Args) -> Result<BuiltPage, InputError> {
     let header = match trace.header() {
         Ok(header) => header,
         Err(input_error) => {
-            let Some(loaded) = trace.history()? else { return Err(input_error) };
-            return Ok(build_history_page(trace.name(), &loaded, options, comparison));
+            let Some(file) = trace.history()? else { return Err(input_error) };
+            return Ok(build_history_page(trace.name(), file, &args.history, options, comparison));
         }
     };
 
-    let mut judge = trace.judge(&header);
+    let mut judge = trace.judge(&args.waivers)?;
     let truncation = trace.for_each_record(|line, record| judge.push(line, record))?;
-    for note in trace.notes.borrow().iter() {
+    let Checked { verdicts, earliest_first: violations, notes, .. } =
+        judge.finish(truncation.is_some(), &[]);
+    for note in trace.notes.borrow().iter().chain(&notes) {
         print_error(note);
     }
-    let Checked { verdicts, violations: located, .. } = judge.finish(truncation.is_some(), &[]);
+    let verdict = describe_verdicts(&verdicts, &violations) + &describe_waivers(&verdicts);
 
-    // List the violations in the order in which they were found, because the first may have caused
-    // the others. Then add the failed rules that are still missing.
-    let mut violations: Vec<Violation> = located.into_iter().map(|it| it.violation).collect();
-    for violation in verdicts.failed() {
-        if !violations.iter().any(|known| known.rule.id == violation.rule.id) {
-            violations.push(violation.clone());
-        }
-    }
-
-    let mut view = View::new(&header, verdicts.clone(), violations, options).comparing(comparison);
+    let mut view = View::new(&header, verdicts, violations, options).comparing(comparison);
     trace.for_each_with_outages(|record| view.push(record))?;
     let page = view.page(&name_of_run(&args.files), truncation.as_deref());
-    Ok(BuiltPage { page, verdicts, truncation })
+    Ok(BuiltPage { page, verdict, truncation })
 }
 
 /// Creates the page for a history in a third-party format.
 fn build_history_page(
     name: &str,
-    loaded: &Loaded,
+    (mut loaded, annotations): (Loaded, Annotations),
+    history_options: &HistoryOptions,
     options: Options,
     comparison: Option<Comparison>,
 ) -> BuiltPage {
-    let (header, records) = history::records(name, &loaded.history);
-    let verdicts = history::judge(&header, &records, loaded.cut.is_none());
-    let violations = verdicts.failed().cloned().collect();
-    // For a history, `--from` is a line number, but it was parsed as seconds.
-    let from = options.from.map(|from| from / NS_PER_LINE);
-    let options = Options { lines: true, from, ..options };
-    let mut view = View::new(&header, verdicts.clone(), violations, options).comparing(comparison);
+    let report = linearizable::judge(
+        name,
+        &mut loaded,
+        &annotations,
+        history_options,
+        Detail::Counterexample,
+    );
+    for note in &report.notes {
+        print_error(note);
+    }
+    let verdict = match (&report.explanation, report.status) {
+        (Some(explanation), _) => Verdict::Fail(history::violation(&loaded.history, explanation)),
+        (None, Status::Pass) => Verdict::Pass(loaded.history.len() as u64),
+        (None, _) => Verdict::Unknown(report.sentence),
+    };
+    let (header, records) = history::annotated_records(name, &loaded.history, &annotations);
+    let verdicts = history::verdicts(&header, verdict);
+    let violations: Vec<Violation> = verdicts.failed().cloned().collect();
+    let verdict = describe_verdicts(&verdicts, &violations);
+
+    // Without times, `--from` is a line number, but it was parsed as seconds.
+    let lines = header.kit.is_empty();
+    let from = options.from.map(|from| if lines { from / NS_PER_LINE } else { from });
+    let options = Options { lines, from, ..options };
+    let mut view = View::new(&header, verdicts, violations, options).comparing(comparison);
+    if let Some(initial) = &history_options.initial {
+        view.set_initial_value(&value(initial));
+    }
     for record in records {
         view.push(record);
     }
     let page = view.page(name, loaded.cut.as_deref());
-    BuiltPage { page, verdicts, truncation: loaded.cut.clone() }
+    BuiltPage { page, verdict, truncation: loaded.cut.clone() }
 }
 
 fn omitted_events_note(page: &Page) -> Option<String> {

@@ -1,6 +1,8 @@
 //! Each event agrees with the node that records it (DS7), and with that node's state (DS8).
 
 use crate::context::Context;
+use crate::needs::Need::InPart;
+use crate::needs::{LOGS, VOTES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{role_name, server_or_none};
 use tracecheck_schema::{Action, EntryId, Event, Index, Record, Role, Server, State, Term};
@@ -39,6 +41,7 @@ A common bug in a recorder is to swap serverId and candidateServerId in a vote."
         Action::CoordCommit,
         Action::ServerCommit,
     ]),
+    needs: &[],
     make: || Box::new(OwnEvents),
 };
 
@@ -82,7 +85,11 @@ fn describe_wrong_server(cx: &Context, server: Server, event: &Event) -> Option<
         {
             Some("for itself".to_owned())
         }
-        Event::ServerFail { server_id } if !is_member(cx, server, server_id) => {
+        // In the labs, such a message is merely lost.
+        Event::AppendEntry { .. } if cx.coverage.is_kit => None,
+        Event::ServerFail { server_id } | Event::AppendEntry { to: server_id, .. }
+            if !is_member(cx, server, server_id) =>
+        {
             Some(format!("for {server_id}, which is not a server of this cluster"))
         }
         _ => None,
@@ -133,6 +140,7 @@ the state.",
         Action::CoordCommit,
         Action::ServerCommit,
     ]),
+    needs: &[VOTES, InPart(&[LOGS])],
     make: || Box::new(MatchesState),
 };
 

@@ -5,6 +5,8 @@
 //! with it. A violation therefore often points to the *recorder*, the code that writes the trace.
 
 use crate::context::{Context, EntryLookup, PerServer, Slot, TermAndVote};
+use crate::needs::Need::InPart;
+use crate::needs::{CAUSES, LOGS, REQUESTS};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{message_name, server_or_none};
 use rustc_hash::FxHashMap;
@@ -35,6 +37,7 @@ operation in two different ways.",
         Action::CoordCommit,
         Action::ServerCommit,
     ]),
+    needs: &[CAUSES, InPart(&[REQUESTS, LOGS])],
     make: || Box::new(Consistent::default()),
 };
 
@@ -267,9 +270,14 @@ impl Rule for Consistent {
                 self.note_entries_written(cx, server, from, entries.len());
                 check_indexes(record, from.max(1), entries)
             }
-            Event::Restored { ref entries, .. } => {
+            Event::Restored { snap_index, ref entries, .. } => {
                 let Some(EntryId(first, ..)) = entries.first() else { return };
-                check_indexes(record, *first, entries)
+                // The entries may overlap the snapshot, but must leave no hole after it.
+                check_indexes(record, snap_index.saturating_add(1).min(*first), entries)
+            }
+            // Without Restored, the trace need not show what an earlier incarnation left on disk.
+            Event::Durable { .. } if record.at.inc > 1 && !cx.coverage.has(Action::Restored) => {
+                return;
             }
             Event::Durable { .. } => {
                 self.writes.get_mut(server).check_sync(cx, server, &record.event)

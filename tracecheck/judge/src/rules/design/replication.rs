@@ -5,6 +5,8 @@
 //! duplicate. A *scripted* server is played by the test, and need not record these events.
 
 use crate::context::{Commit, Context, PerServer};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{CAUSES, INSTALLS, REQUESTS, STATES, VOTERS};
 use crate::quorum::{ServerSet, Shortfall};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{in_parentheses, pluralize};
@@ -72,6 +74,7 @@ the end of the request; falling through to the success path after a rejection.",
         Action::AppendConfirm,
         Action::AppendReject,
     ]),
+    needs: &[Events(&[Action::AppendEntry]), CAUSES, InPart(&[REQUESTS, STATES])],
     make: || Box::new(AnswersRequests::default()),
 };
 
@@ -87,6 +90,8 @@ struct Follower {
     requests: SortedMap<(Term, Server), Progress>,
     /// The number of recorded deliveries that have no answer yet.
     unanswered: u64,
+    /// The term of the last delivery.
+    term: Term,
     last_answer: Option<Answer>,
 }
 
@@ -185,9 +190,20 @@ impl Rule for AnswersRequests {
                 let requests = self.followers.get_mut(to).requests.get_or_default((term, server));
                 return requests.advance(cx, last_index(prev_index, entries), record.at);
             }
-            Event::Recv { kind: Kind::AppendRequest, .. } => {
-                self.followers.get_mut(server).unanswered += 1;
+            Event::Recv { kind: Kind::AppendRequest, term, .. } => {
+                let follower = self.followers.get_mut(server);
+                // Another Raft may leave a stale request unanswered.
+                if !cx.coverage.is_kit && follower.term != term {
+                    follower.term = term;
+                    follower.unanswered = 0;
+                }
+                follower.unanswered += 1;
                 return;
+            }
+            Event::AppendConfirm { to, term, match_index }
+                if cx.may_confirm_committed(record, match_index) =>
+            {
+                (to, term, 0)
             }
             Event::AppendConfirm { to, term, match_index } => (to, term, match_index),
             Event::AppendReject { to, term } => (to, term, 0),
@@ -235,6 +251,7 @@ term; committing an entry of an earlier term by counting its replicas (Figure 8)
         Action::SnapshotInstalled,
         Action::CoordCommit,
     ]),
+    needs: &[Events(&[Action::AppendEntry, Action::AppendConfirm]), VOTERS, CAUSES, INSTALLS],
     make: || Box::new(CommitsConfirmed::default()),
 };
 

@@ -1,9 +1,11 @@
 //! Granting votes (E7) and refusing them (E10).
 
 use crate::context::{Context, RecordedState, TermAndVote, VoteRequest};
+use crate::needs::Need::{Events, If, InPart, Shows};
+use crate::needs::{ARRIVALS, CAUSES, Detail, Occasion, VOTERS, VOTES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{candidate_name, describe_log_end};
-use tracecheck_schema::{Action, Event, Record, RejectReason, Role, Server, Stamp, State, Term};
+use tracecheck_schema::{Action, Event, Record, RejectReason, Server, Stamp, State, Term};
 
 /// Whether the candidate's log is at least as up to date as the voter's (§5.4.1). The terms of the
 /// last entries are compared first, then the lengths.
@@ -47,6 +49,7 @@ Common bugs: comparing only the lengths; comparing the current term with the ter
 empty.",
     example: include_str!("../examples/E7.jsonl"),
     wants: Wants::Only(&[Action::VoteConfirm]),
+    needs: &[Events(&[Action::VoteRequest, Action::VoteConfirm]), VOTES, CAUSES],
     make: || Box::new(UpToDate),
 };
 
@@ -127,6 +130,7 @@ older term; requiring \"more up to date\" instead of \"at least as up to date\" 
 because of a leader that has been silent for longer than an election timeout.",
     example: include_str!("../examples/E10.jsonl"),
     wants: Wants::Only(&[Action::VoteReject, Action::PreVoteReject]),
+    needs: &[Events(&[Action::VoteRequest, Action::VoteConfirm]), ARRIVALS, VOTES, VOTERS, CAUSES, InPart(&[Shows(Detail::Reason), Events(&[Action::CoordFail]), If(Occasion::Any(&[Action::ConfigChange]), &[Events(&[Action::PreVoteReject])])])],
     make: || Box::new(ValidRefusals),
 };
 
@@ -259,15 +263,7 @@ impl RefusedVote<'_> {
     /// Checks that the voter is the leader, or has heard from its leader since its last timeout.
     fn check_live_leader(&self) -> Option<Failure> {
         let view = self.cx.server(self.voter)?;
-
-        // After TimeoutNow, a server becomes a candidate although its leader is still alive.
-        let is_current = |term: Term| {
-            term == self.voter_state.term
-                || self.voter_state.role == Role::Candidate
-                    && term.checked_add(1) == Some(self.voter_state.term)
-        };
-        let has_live_leader = view.heard_leader_term.is_some_and(is_current);
-        if self.voter_state.role == Role::Leader || has_live_leader {
+        if view.has_live_leader(&self.voter_state) {
             return None;
         }
 

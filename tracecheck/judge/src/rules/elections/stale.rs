@@ -1,11 +1,13 @@
 //! Messages from an older term have no effect (E9).
 
 use crate::context::{Context, Inbox, RecordedState, Step};
+use crate::needs::Need::Events;
+use crate::needs::{ARRIVALS, CAUSES, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{join_and, message_name, role_name, server_or_none, timer_name};
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::FxHashMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term, Timer};
 
 pub(crate) const E9: RuleInfo = RuleInfo {
@@ -26,6 +28,7 @@ Common bugs: resetting the timer before checking the term; counting a late vote 
 an earlier term; stepping down because of an old message.",
     example: include_str!("../examples/E9.jsonl"),
     wants: Wants::Only(&[Action::Recv, Action::Send, Action::VoteConfirm, Action::AppendConfirm]),
+    needs: &[Events(&[Action::VoteReject, Action::CoordFail]), ARRIVALS, STATES, CAUSES],
     make: || Box::new(IgnoresStaleMessages::default()),
 };
 
@@ -36,13 +39,24 @@ struct IgnoresStaleMessages {
     /// Replies that carry the voter's own, lower term, mapped to the term of the request that they
     /// answer.
     request_terms: FxHashMap<Stamp, Term>,
+    /// The term of each vote request, by its arrival, if the trace has no Send.
+    arrivals: BTreeMap<Stamp, Term>,
 }
 
 impl IgnoresStaleMessages {
+    /// Returns the term of the request that a vote reply answers, given the reply's cause.
+    fn request_term(&self, cause: Stamp) -> Option<&Term> {
+        let mut earlier = self.arrivals.range(Stamp { seq: 0, ..cause }..=cause);
+        self.request_terms.get(&cause).or(earlier.next_back().map(|(_, term)| term))
+    }
+
     /// Matches a vote reply with its request.
-    fn match_vote_reply(&mut self, record: &Record) {
+    fn match_vote_reply(&mut self, cx: &Context, record: &Record) {
         let Some(voter) = record.server() else { return };
         match record.event {
+            Event::Recv { kind: Kind::VoteRequest, term, .. } if !cx.coverage.has(Action::Send) => {
+                self.arrivals.insert(record.at, term);
+            }
             Event::Recv { kind: Kind::VoteRequest, from, term, .. } => {
                 self.requests.get_or_default(Inbox::new(voter, record, from)).push_back(term);
             }
@@ -62,7 +76,7 @@ impl IgnoresStaleMessages {
 
 impl Rule for IgnoresStaleMessages {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        self.match_vote_reply(record);
+        self.match_vote_reply(cx, record);
 
         let Some(server) = cx.judged(record) else { return };
         let Event::Recv { kind, from, term, armed, .. } = &record.event else {
@@ -78,9 +92,9 @@ impl Rule for IgnoresStaleMessages {
         let mut term = *term;
         if *kind == Kind::VoteReply
             && let Some(cause) = record.cause
-            && let Some(request_term) = self.request_terms.get(&cause)
+            && let Some(request_term) = self.request_term(cause)
         {
-            term = *request_term;
+            term = term.max(*request_term);
         }
 
         let step = cx.step(server);
@@ -105,6 +119,21 @@ impl Rule for IgnoresStaleMessages {
         }
         if changes.is_empty() {
             return tally.met();
+        }
+
+        // A leader that loses its quorum steps down in a step that may have left no record.
+        let as_follower = State { role: Role::Follower, leader_id: None, ..before };
+        if before.role == Role::Leader
+            && after == as_follower
+            && !cx.coverage.has(Action::CoordStepDown)
+        {
+            return tally.unknown(|| {
+                format!(
+                    "cannot tell whether {server} stepped down before the stale message at {}, or \
+                     because of it. Record CoordStepDown",
+                    record.at
+                )
+            });
         }
 
         let message = format!(

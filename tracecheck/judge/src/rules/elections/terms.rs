@@ -1,6 +1,8 @@
 //! Terms never decrease (E1), and a server adopts any higher term that it sees in a message (E8).
 
 use crate::context::{Context, PerServer, Trigger};
+use crate::needs::Need::{Events, InPart};
+use crate::needs::{ARRIVALS, DISKS, STATES};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::message_name;
 use tracecheck_schema::{
@@ -21,6 +23,7 @@ Common bugs: adopting the term of every message, including older ones; becoming 
 the term; not writing the term to disk, so that a restart begins at term 0 (lab 2C).",
     example: include_str!("../examples/E1.jsonl"),
     wants: Wants::Everything,
+    needs: &[Events(&[Action::Proposal]), STATES, DISKS, InPart(&[ARRIVALS, Events(&[Action::VoteRequest])])],
     make: || Box::new(MonotonicTerms::default()),
 };
 
@@ -50,8 +53,8 @@ struct ServerTerms {
 impl Rule for MonotonicTerms {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
-        let is_sync = matches!(record.event, Event::Durable { .. });
-        if (record.state.is_none() && !is_sync) || !cx.is_judged(server) {
+        let has_own_term = matches!(record.event, Event::Durable { .. } | Event::Proposal { .. });
+        if (record.state.is_none() && !has_own_term) || !cx.is_judged(server) {
             return;
         }
 
@@ -230,6 +233,7 @@ A common bug is to check the term of requests but not of replies.",
         Action::ServerStart,
         Action::Crash,
     ]),
+    needs: &[Events(&[Action::VoteReject, Action::CoordFail]), ARRIVALS, STATES],
     make: || Box::new(AdoptsHigherTerms::default()),
 };
 
@@ -305,13 +309,11 @@ impl Rule for AdoptsHigherTerms {
         let Some(server) = cx.judged(record) else { return };
         let ignored = self.ignored.get_mut(server);
 
-        // A refusal because of a live leader excuses the ignored request. Another recorder need not
-        // state the reason.
+        // A refusal because of a live leader excuses the ignored request.
         if let Event::VoteReject { candidate_server_id, term, reason, .. } = record.event {
             let is_answer = ignored
                 .is_some_and(|message| message.from == candidate_server_id && message.term == term);
-            let is_unstated = reason.is_none() && !cx.coverage.is_kit;
-            if is_answer && (reason == Some(RejectReason::LiveLeader) || is_unstated) {
+            if is_answer && reason == Some(RejectReason::LiveLeader) {
                 *ignored = None;
                 tally.met();
             }
@@ -347,12 +349,17 @@ impl Rule for AdoptsHigherTerms {
         }
 
         let message = IgnoredTerm { server, kind, from, term, own_term: state.term, at: record.at };
-        if kind == Kind::VoteRequest {
-            // A server with a live leader may ignore the term, so wait for its reply.
-            *ignored = Some(message);
-        } else {
-            tally.fail(message.failure());
+        if kind != Kind::VoteRequest {
+            return tally.fail(message.failure());
         }
+
+        // A server with a live leader may ignore the term. In the labs, its reply must say so.
+        // Another Raft may give no reason, or drop the request.
+        if !cx.coverage.is_kit && cx.server(server).is_some_and(|view| view.has_live_leader(&state))
+        {
+            return tally.met();
+        }
+        *ignored = Some(message);
     }
 
     fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {

@@ -5,6 +5,8 @@
 //! and a follower ServerCommit. A *scripted* server is played by the test, and records no commits.
 
 use crate::context::{Commit, Context, RequestLookup};
+use crate::needs::Need::{Events, If, InPart};
+use crate::needs::{CAUSES, Occasion, SCRIPTED_LOGS, STATES, STORED_LOGS, SYNCS, VOTERS};
 use crate::quorum::Shortfall;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{in_parentheses, pluralize};
@@ -27,6 +29,7 @@ Common bugs: not checking the term of the entry; counting replies instead of ser
 the log instead of the index that a reply acknowledged.",
     example: include_str!("../examples/L3.jsonl"),
     wants: Wants::Only(&[Action::CoordCommit]),
+    needs: &[STORED_LOGS, SCRIPTED_LOGS, VOTERS, CAUSES, InPart(&[If(Occasion::RealDisks, &[SYNCS])])],
     make: || Box::new(LeaderCommits),
 };
 
@@ -157,20 +160,14 @@ A common bug is to use leaderCommit alone, or the minimum of leaderCommit and th
 own log.",
     example: include_str!("../examples/L4.jsonl"),
     wants: Wants::Only(&[
-        Action::ServerStart,
-        Action::Restored,
         Action::AppendConfirm,
         Action::ServerCommit,
     ]),
-    make: || Box::new(FollowerCommits::default()),
+    needs: &[Events(&[Action::CoordCommit]), CAUSES, InPart(&[STATES, SCRIPTED_LOGS])],
+    make: || Box::new(FollowerCommits),
 };
 
-#[derive(Default)]
-struct FollowerCommits {
-    /// Entries up to this index were committed before the trace started, so their commits are not
-    /// recorded.
-    initial_commit_index: Index,
-}
+struct FollowerCommits;
 
 impl Rule for FollowerCommits {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
@@ -178,16 +175,7 @@ impl Rule for FollowerCommits {
             Event::ServerCommit { term, index, entry_term, operation } => {
                 (term, index, entry_term, operation)
             }
-            Event::Restored { snap_index, .. } if record.at.inc == 1 => {
-                self.initial_commit_index = self.initial_commit_index.max(snap_index);
-                return;
-            }
             Event::AppendConfirm { .. } => return check_within_log(cx, record, tally),
-            _ if record.at.inc == 1 => {
-                let commit_index = record.state.map_or(0, |state| state.commit_index);
-                self.initial_commit_index = self.initial_commit_index.max(commit_index);
-                return;
-            }
             _ => return,
         };
 
@@ -210,9 +198,13 @@ impl Rule for FollowerCommits {
             if cx.commits.committed_before(index, record.at, &cx.order) {
                 return commit_record.judge_match(cx, record.state, tally);
             }
+            // Another recorder need not record the messages, or their answers first.
+            if cx.commits.predates_trace(index) && !cx.coverage.is_kit {
+                return;
+            }
             // Fall back on the leader's messages if its commit cannot be in the trace. A scripted
             // leader records none.
-            if cx.has_scripted_server() || index <= self.initial_commit_index {
+            if cx.has_scripted_server() || cx.commits.predates_trace(index) {
                 return commit_record.judge_by_message(cx, tally);
             }
         }
