@@ -42,7 +42,8 @@ pub(crate) async fn execute_step(
         Step::CreateVolume(server) => api.create(&objects.volume(*server)).await,
         Step::CreatePod(server, start) => {
             let template = template_for(objects, observation, *server);
-            api.create(&objects.server_pod(*server, *start, &voters(observation), &template)).await
+            api.create(&objects.server_pod(*server, *start, &contacts(observation), &template))
+                .await
         }
         Step::DeletePod(server) => {
             observation.servers.request_stop_permit(*server).await?;
@@ -78,6 +79,16 @@ pub(crate) async fn execute_step(
 
 fn voters(observation: &Observation) -> Vec<Server> {
     observation.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied()).collect()
+}
+
+/// Returns the servers that a server without data asks for its cluster.
+fn contacts(observation: &Observation) -> Vec<Server> {
+    let voters = voters(observation);
+    match &observation.observed.record {
+        // The voters are unknown while all servers are down.
+        Some(record) if voters.is_empty() => record.volumes.keys().copied().collect(),
+        _ => voters,
+    }
 }
 
 /// Returns the template that is recorded for a server, or else the current one.

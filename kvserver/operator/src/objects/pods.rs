@@ -96,19 +96,23 @@ impl Objects<'_> {
         start: StartMode,
         members: &[Server],
     ) -> Vec<Setting> {
+        let others = members.iter().filter(|member| **member != server);
+        let others: Vec<_> = others.map(|member| self.address(*member)).collect();
         let mut settings = Vec::new();
         match start {
             StartMode::Bootstrap(Server(last_founder)) => {
                 let founders: Vec<_> =
                     (1..=last_founder).map(|id| self.node_entry(Server(id))).collect();
                 settings.push(("KVSERVER_CLUSTER_NODES", founders.join(",")));
+                // With an emptied volume and nobody to ask, it would create a second cluster.
+                if last_founder == 1 && !others.is_empty() {
+                    settings.push(("KVSERVER_CLUSTER_JOIN", others.join(",")));
+                }
             }
             StartMode::Join(replaces) => {
                 if !self.enrolled_servers.contains(&server) {
                     settings.push(("KVSERVER_CLUSTER_NODES", self.node_entry(server)));
                 }
-                let others = members.iter().filter(|member| **member != server);
-                let others: Vec<_> = others.map(|member| self.address(*member)).collect();
                 settings.push(("KVSERVER_CLUSTER_JOIN", others.join(",")));
                 if let Some(replaced) = replaces {
                     settings.push(("KVSERVER_CLUSTER_REPLACE", replaced.to_string()));

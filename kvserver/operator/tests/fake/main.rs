@@ -275,6 +275,22 @@ fn new_servers_join_with_tokens() {
 }
 
 #[test]
+fn the_only_founder_learns_of_later_servers() {
+    block_on_local(async {
+        let kubernetes =
+            Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 1 })).await;
+        kubernetes.patch("replicas", 2.into());
+        kubernetes.wait_until_ready().await;
+        for pod in ["kv-s2", "kv-s1"] {
+            kubernetes.api.lock().delete("pods", pod).expect("the pod exists");
+        }
+        let joins = |pod: &Value| pod["spec"].to_string().contains("KVSERVER_CLUSTER_JOIN");
+        let has_contact = || kubernetes.api.lock().get("pods", "kv-s1").is_some_and(joins);
+        kubernetes.wait_until("s1 has a server to ask", has_contact).await;
+    });
+}
+
+#[test]
 fn misspelt_image_stops_no_server() {
     block_on_local(async {
         let kubernetes = Kubernetes::with_ready_cluster(
