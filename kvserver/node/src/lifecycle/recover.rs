@@ -46,7 +46,9 @@ pub struct RecoveryReport {
 pub(crate) fn open(dir: &DataDir, settings: &Settings) -> Result<(Wal, StoredCluster), StartError> {
     let cluster = read_marked_cluster(dir, Some(Marker::Recovering))
         .map_err(failed_to("read the cluster information in the data directory"))?;
-    let Some(cluster) = cluster else {
+    // Opening a missing log would create an empty one, and so hide the loss from the next start.
+    let has_log = raft_wal::incarnation(&*dir.folder)? > 0;
+    let Some(cluster) = cluster.filter(|_| has_log) else {
         let message = format!(
             "{} contains no cluster data; there is nothing to recover",
             settings.data.display()

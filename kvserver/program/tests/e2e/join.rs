@@ -168,6 +168,11 @@ fn the_first_server_creates_its_cluster_only_once() {
         }
     }
     machine.assert_data_is_missed(&[]);
+    for arguments in [&["recover"][..], &["recover", "--yes"]] {
+        let (_, _, error) = output(kvserver(arguments).current_dir(machine.cluster.folder()));
+        assert!(error.contains("there is nothing to recover"), "{error}");
+        machine.assert_data_is_missed(&[]);
+    }
     fs::remove_dir_all(&data).expect("the directory exists");
     machine.assert_data_is_missed(&[]);
     machine.assert_data_is_missed(&["--security-auto"]);
@@ -256,7 +261,12 @@ fn rotation_under_load_survives_a_crash_without_write_failures() {
             wait_for_step(RotationRequest::Finish, Step::Finished);
             others[0] = second.start(&[]);
             second.request(async |node| node.transfer(context(), Some(Server(2))).await);
-            wait_for_step(RotationRequest::Finish, Step::Finished);
+            // A slow server counts as down, but its files are checked too.
+            wait_for("every server has finished", || {
+                let status = third
+                    .request(async |node| node.rotation(context(), RotationRequest::Finish).await);
+                status.steps.values().all(|step| *step == Step::Finished).then_some(())
+            });
             restarted_server
         });
         labrpc::real::run(write).expect("a runtime");
