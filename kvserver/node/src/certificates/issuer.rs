@@ -6,12 +6,15 @@ use crate::requests::router::Router;
 use crate::settings::Settings;
 use kv_cluster::tls::Authority;
 use kv_cluster::tls::rotation::IssuerFiles;
+use raft::core::Index;
 use std::rc::Rc;
 
 pub(crate) struct Issuer {
     pub(crate) settings: Rc<Settings>,
     pub(crate) router: Rc<Router>,
     pub(crate) peers: Rc<Peers>,
+    /// The last log entry about a rotation among those that were not applied at startup.
+    pub(crate) rotation_index: Option<Index>,
 }
 
 impl Issuer {

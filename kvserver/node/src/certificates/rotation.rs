@@ -91,6 +91,14 @@ impl Issuer {
         self.rotation_state().is_some_and(|state| state.step(self.settings.me) < Step::Finished)
     }
 
+    /// Like `is_rotating`, but also considers the end of the log, which a restarted server applies
+    /// only when it hears from a leader.
+    fn may_be_rotating(&self) -> bool {
+        let Ok(store) = self.router.store() else { return false };
+        let (applied, _) = store.replica.with_log(|log| log.applied);
+        self.is_rotating() || self.rotation_index.is_some_and(|index| index > applied)
+    }
+
     /// Changes the state, unless another rotation has replaced this one.
     async fn update_rotation(
         &self,
@@ -338,7 +346,8 @@ impl Issuer {
     /// Instead, it looks at the certificates of the servers with which connections are refused.
     async fn switch_if_left_behind(&self) -> Result<(), NodeError> {
         let Some(files) = self.issuer_files() else { return Ok(()) };
-        if self.peers.refusals.borrow().is_empty() {
+        // Outside a rotation, a certificate from another CA is the operator's choice.
+        if self.peers.refusals.borrow().is_empty() || !self.may_be_rotating() {
             return Ok(());
         }
         let Ok(authority) = files.authority() else { return Ok(()) };

@@ -10,6 +10,7 @@ use crate::api::control_service::ApplicantService;
 use crate::api::health::Health;
 use crate::api::node_service::{Components, NodeService};
 use crate::certificates::issuer::Issuer;
+use crate::certificates::rotation::Rotation;
 use crate::error::{StartError, failed_to};
 use crate::lifecycle::open::OpenedState;
 use crate::lifecycle::roles::log_roles;
@@ -32,6 +33,7 @@ use crate::replication::{ReplicaRpc, StoreMachine, StoreRpc};
 use crate::requests::capacity::Capacity;
 use crate::requests::engine::{Backend, Engine};
 use crate::requests::lab_hooks::NodeHooks;
+use crate::requests::metadata::Metadata;
 use crate::requests::node_machine::{Epoch, NodeMachine};
 use crate::requests::router::Router;
 use crate::requests::snapshots::{RaftInterceptor, Snapshotter};
@@ -66,6 +68,7 @@ pub(super) fn assemble(
     let admission = open_admission(&settings, address_book, &wal, last_index, &*host)?;
     let meter = storage.meter.clone();
     let migration_index = storage.migration_index.clone();
+    let rotation_index = storage.tail().and_then(Option::<Rotation>::last_change);
 
     // Start Raft and the service on top of it.
     let dialer = Dialer {
@@ -107,6 +110,7 @@ pub(super) fn assemble(
         settings: settings.clone(),
         router: router.clone(),
         peers: peers.clone(),
+        rotation_index,
     });
     let health = Rc::new(Health {
         router: router.clone(),

@@ -33,6 +33,13 @@ pub(crate) struct RaftStorage {
     pub(crate) migration_index: Rc<Cell<Option<Index>>>,
 }
 
+impl RaftStorage {
+    /// Returns the entries that were not applied at startup; `None` once Raft has loaded them.
+    pub(crate) fn tail(&self) -> Option<&Log> {
+        self.saved.as_ref().map(|saved| &saved.log)
+    }
+}
+
 /// Returns the index of the first migration entry among these entries, which start at index `from`.
 fn find_migration_entry(from: Index, entries: &[Entry]) -> Option<Index> {
     let is_migration = |entry: &Entry| {

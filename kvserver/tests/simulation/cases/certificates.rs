@@ -2,6 +2,7 @@
 
 use super::Servers;
 use super::servers::assert_fails_with;
+use crate::certificates::Certificates;
 use kv_cluster::protocol::Consistency;
 use kv_cluster::tls::rotation::{RotationRequest, Step};
 use kv_cluster::{Cluster, NodeClient, Options};
@@ -16,7 +17,9 @@ use tokio::time::sleep;
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_join_token_admits_one_machine_until_it_expires),
     case!(3, a_server_that_is_down_catches_up_with_the_new_authority),
+    case!(3, a_server_catches_up_with_a_rotation_that_it_has_replayed),
     case!(2, tokens_and_rotations_need_the_key_of_the_authority),
+    case!(2, a_refused_certificate_stays_unless_the_authority_is_being_replaced),
 ];
 
 async fn rotate(node: &NodeClient, request: RotationRequest) -> Result<Vec<Step>, Box<dyn Error>> {
@@ -55,6 +58,15 @@ async fn a_join_token_admits_one_machine_until_it_expires(servers: &Servers) {
 }
 
 async fn a_server_that_is_down_catches_up_with_the_new_authority(servers: &Servers) {
+    miss_both_ends_of_a_rotation(servers, 1_000).await;
+}
+
+async fn a_server_catches_up_with_a_rotation_that_it_has_replayed(servers: &Servers) {
+    miss_both_ends_of_a_rotation(servers, 0).await;
+}
+
+/// At its last start, s3 leaves `trailing_entries` unapplied.
+async fn miss_both_ends_of_a_rotation(servers: &Servers, trailing_entries: u64) {
     let certificates = servers.use_tls();
     servers.start_all(|settings| certificates.configure(settings)).await;
     servers.put("k").await;
@@ -99,10 +111,18 @@ async fn a_server_that_is_down_catches_up_with_the_new_authority(servers: &Serve
     sleep(Duration::from_secs(3)).await;
     assert_eq!([count("s3 has stopped responding"), count("s3 is responding again")], [1, 1]);
 
+    for _ in 0..5 {
+        servers.put("later").await;
+    }
     servers.stop(3).await;
     wait_for_steps(RotationRequest::Finish, [Step::Finished, Step::Finished, Step::TrustsBoth])
         .await;
-    servers.restart(3, |settings| certificates.configure(settings)).await;
+    servers
+        .restart(3, |settings| {
+            certificates.configure(settings);
+            settings.trailing_entries = trailing_entries;
+        })
+        .await;
     wait_for_steps(RotationRequest::Status, [Step::Finished; 3]).await;
     assert_eq!(count(r#"replacing the CA" result="ok"#), 1);
     let read = connect(3).read(context(), "k".to_owned(), Consistency::Strong).await;
@@ -127,4 +147,27 @@ async fn tokens_and_rotations_need_the_key_of_the_authority(servers: &Servers) {
         rotate(&servers.node(1), RotationRequest::Start).await,
         "cannot replace the CA on s2: it does not have the CA's key",
     );
+}
+
+async fn a_refused_certificate_stays_unless_the_authority_is_being_replaced(servers: &Servers) {
+    let certificates = servers.use_tls();
+    servers.start_all(|settings| certificates.configure(settings)).await;
+    servers.put("k").await;
+    servers.stop(2).await;
+
+    // The operator moves s2 to another CA by hand, before s1 trusts that CA.
+    let next_certificates = Certificates::new();
+    let next = next_certificates.files("s2");
+    let files = certificates.files("s2");
+    let read = |path| fs::read_to_string(path).expect("the file exists");
+    for (path, text) in [
+        (&files.authority, read(&files.authority) + &read(&next.authority)),
+        (&files.certificate, read(&next.certificate)),
+        (&files.key, read(&next.key)),
+    ] {
+        fs::write(path, text).expect("the file is writable");
+    }
+    servers.restart(2, |settings| certificates.configure(settings)).await;
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(read(&files.certificate), read(&next.certificate));
 }
