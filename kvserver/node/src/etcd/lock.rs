@@ -23,7 +23,7 @@ use crate::etcd::status::{Code, Status};
 use crate::replication::Watcher;
 use bytes::Bytes;
 use kv_cluster::protocol::{Consistency, NodeError};
-use kv_store::auth::Caller;
+use kv_store::auth::{Access, Caller};
 use kv_store::{
     Answer, Command, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put,
     Read, Relation, Requirement, Revision, Txn,
@@ -154,8 +154,12 @@ impl Candidate {
             // created both the holder's and this one. Then the holder's key shows the change.
             let previous = self.ctx.read_keys(previous_key(&self.position), Consistency::Strong);
             let key = first_pair(previous.await?).map_or(holder_key, |previous| previous.key);
+            let change = self.ctx.wait_for_change(Keys::One(key), self.revision);
+            // A caller that may no longer write its key could not release the lock.
+            let own_key = Keys::One((&self.position.key).into());
+            let requirement = Requirement::Keys(Access::ReadWrite, &own_key);
             tokio::select! {
-                changed = self.ctx.wait_for_change(Keys::One(key), self.revision) => changed?,
+                changed = self.ctx.session.while_authorized(requirement, change) => changed?,
                 () = self.ctx.wait_for_shutdown() => {
                     // Leave the queue now, and not in the background: the key must be gone before
                     // the client joins the queue again through another server.

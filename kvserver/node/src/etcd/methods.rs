@@ -9,9 +9,7 @@ use crate::etcd::classify::{carries_many_requests, only_reads, request_kind};
 use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::{RequestStream, ResponseStream, unary, unary_uncancellable};
 use crate::etcd::lock::queue_keys;
-use crate::etcd::messages::{
-    CampaignRequest, CampaignResponse, LeaderRequest, LockRequest, LockResponse,
-};
+use crate::etcd::messages::LeaderRequest;
 use crate::etcd::status::{Code, Status};
 use crate::etcd::{lease, watch};
 use crate::replication::{Machine, Replica};
@@ -322,9 +320,9 @@ async fn dispatch_others(
         ("etcdserverpb.Lease", "LeaseLeases") => {
             ctx.leases(&requests.single_message().await?, responses).await
         }
-        ("v3lockpb.Lock", "Lock") => call!(unary, authorized_lock),
+        ("v3lockpb.Lock", "Lock") => call!(unary, lock),
         ("v3lockpb.Lock", "Unlock") => call!(unary, unlock),
-        ("v3electionpb.Election", "Campaign") => call!(unary, authorized_campaign),
+        ("v3electionpb.Election", "Campaign") => call!(unary, campaign),
         ("v3electionpb.Election", "Proclaim") => call!(unary, proclaim),
         ("v3electionpb.Election", "Leader") => call!(unary, leader),
         ("v3electionpb.Election", "Observe") => {
@@ -363,23 +361,7 @@ async fn dispatch_others(
     }
 }
 
-/// The calls that wait on the queue of a lock or an election.
 impl ServerContext {
-    async fn authorized_lock(&self, lock: &LockRequest) -> Result<LockResponse, Status> {
-        let keys = queue_keys(&lock.name);
-        let requirement = Requirement::Keys(Access::ReadWrite, &keys);
-        self.session.while_authorized(requirement, self.lock(lock)).await
-    }
-
-    async fn authorized_campaign(
-        &self,
-        campaign: &CampaignRequest,
-    ) -> Result<CampaignResponse, Status> {
-        let keys = queue_keys(&campaign.name);
-        let requirement = Requirement::Keys(Access::ReadWrite, &keys);
-        self.session.while_authorized(requirement, self.campaign(campaign)).await
-    }
-
     /// Like a watch, the call is counted as soon as it has started.
     async fn authorized_observe(
         &self,

@@ -17,6 +17,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, streams_end_when_their_user_loses_access),
     case!(3, streams_without_a_certificate_end_when_authentication_is_disabled),
     case!(3, a_waiting_lock_ends_when_its_user_may_no_longer_write),
+    case!(3, a_waiter_needs_to_write_only_its_own_key),
 ];
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -167,4 +168,21 @@ async fn a_waiting_lock_ends_when_its_user_may_no_longer_write(servers: &Servers
     }
     change(servers, grant(Access::Read)).await;
     assert_fail(waiters, &grant(Access::Read)).await;
+}
+
+async fn a_waiter_needs_to_write_only_its_own_key(servers: &Servers) {
+    servers.use_tls();
+    servers.start().await;
+    let client = Ann::log_in(servers).await;
+    change(servers, grant(Access::Read)).await;
+    for key in ["l/2", "l/3"] {
+        let permission = Permission { access: Access::Write, keys: Keys::One(key.into()) };
+        change(servers, AuthChange::GrantPermission { role: ann(), permission }).await;
+    }
+
+    for (holder, mut waiter) in (1..).zip(client.wait_in_queue().await) {
+        let revoked = servers.node(1).execute(context(), Command::Revoke(holder)).await;
+        assert!(matches!(revoked, Ok(Ok(Ok(_)))), "{revoked:?}");
+        assert_eq!(waiter.next::<()>().await, Ok(Some(())));
+    }
 }
