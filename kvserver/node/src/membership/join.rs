@@ -155,6 +155,11 @@ pub(crate) async fn join(settings: Rc<Settings>, peers: Rc<Peers>) {
         .wait_for(|stage| matches!(stage, Stage::Joining | Stage::Member))
         .await;
     request_membership(&settings, &peers.admission, &peers.raft).await;
+    // A learner is added before it has caught up. Until its own log lists it, it would take itself
+    // for a removed member.
+    while !peers.raft.members().all().contains(&settings.me) {
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
     let is_learner = peers.raft.members().learners().contains(&settings.me);
     tracing::info!("joined the cluster{}", if is_learner { "" } else { " as a voter" });
 

@@ -13,7 +13,7 @@
 //! - A change starts only if the healthy, reachable servers form a majority both before and after
 //!   it.
 //! - A server is not added at the address of a member, unless it replaces that member.
-//! - A server is not added or promoted if its memory quota would stop the cluster's writes.
+//! - A change does not start if the new server's memory quota would stop the cluster's writes.
 //! - The other servers know a new server's address before it becomes a member.
 
 use crate::membership::announcements::Announcements;
@@ -182,7 +182,7 @@ impl Members {
                 )));
             }
             self.introduce_new_server(server, address).await?;
-        } else if !members.is_voter(server) && !self.has_change_in_progress() {
+        } else if !members.is_voter(server) && !stays_learner && !self.has_change_in_progress() {
             self.router.check_new_quota(server)?;
         }
 

@@ -155,6 +155,9 @@ async fn the_quota_of_a_learner_does_not_stop_writes(servers: &Servers) {
     servers.wait_for_problem(2, "s2 may run out of memory").await;
     let promotion = servers.json(1, "cluster/member/promote", &json!({"ID": 2})).await;
     assert_fails_with(promotion.map_err(|(_, message)| message), "of its memory quota");
+    // A learner that restarts while it catches up asks again, which is not a promotion.
+    let again = servers.node(1).join(context(), Server(2), Some(servers.address(2)), None).await;
+    assert_eq!(again.expect("s1 is running"), Ok(()));
 
     servers.stop(2).await;
     sleep(Duration::from_secs(3)).await;

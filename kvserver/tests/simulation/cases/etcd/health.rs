@@ -1,5 +1,6 @@
 //! What etcd's tools learn about servers that are down or have left.
 
+use crate::cases::limits::write;
 use crate::cases::{Servers, wait_until};
 use kv_node::etcd::messages::{HealthCheckRequest, HealthCheckResponse};
 use kvclient::protocol::Server;
@@ -12,6 +13,7 @@ use tokio::time::sleep;
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_dead_member_keeps_its_client_url),
     case!(3, health_checks_fail_after_a_removal_and_without_a_quorum),
+    case!(1, a_new_learner_does_not_report_that_it_was_removed),
 ];
 
 async fn urls_of_s3(servers: &Servers, asked: u8) -> Value {
@@ -71,4 +73,25 @@ async fn health_checks_fail_after_a_removal_and_without_a_quorum(servers: &Serve
         let checks = servers.node(server).checks(context()).await.expect("the server is running");
         assert!(checks.iter().any(|check| check.problem.is_some() && !check.harmless));
     }
+}
+
+async fn a_new_learner_does_not_report_that_it_was_removed(servers: &Servers) {
+    servers.start().await;
+    // The cluster adds a learner at once, but this much data takes a while to arrive.
+    for key in 0..8 {
+        write(servers, &key.to_string(), 600_000).await.expect("there is no quota");
+    }
+    let learner = json!({"peerURLs": ["http://host2:7001"], "isLearner": true});
+    servers.json(1, "cluster/member/add", &learner).await.expect("the URL is new");
+    servers.add(2, |_| {}).await;
+
+    // A removed server also closes its connections.
+    let node = servers.node(2);
+    for _ in 0..500 {
+        assert!(!node.status(context()).await.expect("s2 responds").removed);
+        sleep(Duration::from_millis(1)).await;
+    }
+    servers.wait_for_members(&[1, 2]).await;
+    servers.request(async |node| node.leave(context(), Server(2)).await).await.expect("it leaves");
+    wait_until("s2 knows of its removal", async || servers.status(2).await.removed).await;
 }
