@@ -51,7 +51,19 @@ error as success.",
         Action::PutResult,
         Action::GetResult,
     ]),
-    needs: &[Events(&[Action::CoordCommit]), REQUESTS, STATES, VOTERS, Shows(Detail::ForwardCauses), If(Occasion::Any(&[Action::PutResult]), &[Events(&[Action::Executed])]), InPart(&[If(Occasion::Any(&[Action::GetResult]), &[READS]), Events(&[Action::ReadPoint]), Shows(Detail::ReadCauses)])],
+    needs: &[
+        Events(&[Action::CoordCommit]),
+        REQUESTS,
+        STATES,
+        VOTERS,
+        Shows(Detail::ForwardCauses),
+        If(Occasion::Any(&[Action::PutResult]), &[Events(&[Action::Executed])]),
+        InPart(&[
+            If(Occasion::Any(&[Action::GetResult]), &[READS]),
+            Events(&[Action::ReadPoint]),
+            Shows(Detail::ReadCauses),
+        ]),
+    ],
     make: || Box::new(SafeResponses::default()),
 };
 

@@ -44,7 +44,13 @@ Common bugs: recording KvslibStart with the first operation, after its request h
 server.",
     example: include_str!("examples/K1.jsonl"),
     wants: CLIENT_EVENTS,
-    needs: &[Events(&[Action::KvslibStart]), InPart(&[If(Occasion::Any(&[Action::KvslibStart, Action::KvslibStop]), &[Events(&[Action::Invoke, Action::KvSend])])])],
+    needs: &[
+        Events(&[Action::KvslibStart]),
+        InPart(&[If(
+            Occasion::Any(&[Action::KvslibStart, Action::KvslibStop]),
+            &[Events(&[Action::Invoke, Action::KvSend])],
+        )]),
+    ],
     make: || Box::new(ClientStarts::default()),
 };
 
@@ -122,7 +128,13 @@ Common bugs: a background retry that outlives its operation; returning from stop
 is still running; not recording KvslibStop if the client was never used.",
     example: include_str!("examples/K2.jsonl"),
     wants: CLIENT_EVENTS,
-    needs: &[Events(&[Action::KvslibStop]), InPart(&[If(Occasion::Any(&[Action::KvslibStart, Action::KvslibStop]), &[Events(&[Action::Invoke, Action::KvSend])])])],
+    needs: &[
+        Events(&[Action::KvslibStop]),
+        InPart(&[If(
+            Occasion::Any(&[Action::KvslibStart, Action::KvslibStop]),
+            &[Events(&[Action::Invoke, Action::KvSend])],
+        )]),
+    ],
     make: || Box::new(ClientStops::default()),
 };
 

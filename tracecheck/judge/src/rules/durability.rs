@@ -32,7 +32,18 @@ sufficient: they must be the acknowledged entries, not the ones they replaced. A
 same requirements as acknowledging the entries it covers.",
     example: include_str!("examples/D1.jsonl"),
     wants: Wants::Only(&[Action::Send, Action::Recv, Action::SnapshotWrite]),
-    needs: &[Events(&[Action::AppendConfirm]), SYNCS, REQUESTS, VOTES, STORED_LOGS, InPart(&[Shows(Detail::VotesFor), Shows(Detail::MatchIndex), If(Occasion::Install, &[Shows(Detail::Says)])])],
+    needs: &[
+        Events(&[Action::AppendConfirm]),
+        SYNCS,
+        REQUESTS,
+        VOTES,
+        STORED_LOGS,
+        InPart(&[
+            Shows(Detail::VotesFor),
+            Shows(Detail::MatchIndex),
+            If(Occasion::Install, &[Shows(Detail::Says)]),
+        ]),
+    ],
     make: || Box::new(SyncBeforeSend::default()),
 };
 

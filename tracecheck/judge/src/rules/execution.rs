@@ -42,7 +42,21 @@ recomputing the result for a duplicate; a state machine that uses the clock or r
         Action::StateSaved,
         Action::StateRestored,
     ]),
-    needs: &[Events(&[Action::Executed]), If(Occasion::Raft, &[Events(&[Action::Apply, Action::CoordCommit])]), If(Occasion::Install, &[Events(&[Action::StateRestored])]), CAUSES, InPart(&[STATES, Events(&[Action::Invoke, Action::StoreExecuted, Action::StateSaved, Action::StateRestored])])],
+    needs: &[
+        Events(&[Action::Executed]),
+        If(Occasion::Raft, &[Events(&[Action::Apply, Action::CoordCommit])]),
+        If(Occasion::Install, &[Events(&[Action::StateRestored])]),
+        CAUSES,
+        InPart(&[
+            STATES,
+            Events(&[
+                Action::Invoke,
+                Action::StoreExecuted,
+                Action::StateSaved,
+                Action::StateRestored,
+            ]),
+        ]),
+    ],
     make: || Box::new(Executions::default()),
 };
 

@@ -59,7 +59,10 @@ forwarded requests as well; omitting PutResult on one of several code paths, or 
         Action::KvRecv,
         Action::Return,
     ]),
-    needs: &[Events(&[Action::PutRecvd, Action::GetRecvd, Action::PutFwd, Action::PutFwdRecvd]), InPart(&[If(REQUEST, &[MESSAGES, Events(&[Action::Invoke, Action::Return])])])],
+    needs: &[
+        Events(&[Action::PutRecvd, Action::GetRecvd, Action::PutFwd, Action::PutFwdRecvd]),
+        InPart(&[If(REQUEST, &[MESSAGES, Events(&[Action::Invoke, Action::Return])])]),
+    ],
     make: || Box::new(RequestHandling::default()),
 };
 

@@ -41,7 +41,11 @@ request after its operation has returned; recording an event for an operation th
         Action::KvSend,
         Action::KvRecv,
     ]),
-    needs: &[Events(&[Action::Invoke, Action::Return]), If(Occasion::Unordered, &[Shows(Detail::RequestCauses)]), InPart(&[Events(&[Action::KvSend, Action::Executed])])],
+    needs: &[
+        Events(&[Action::Invoke, Action::Return]),
+        If(Occasion::Unordered, &[Shows(Detail::RequestCauses)]),
+        InPart(&[Events(&[Action::KvSend, Action::Executed])]),
+    ],
     make: || Box::new(OperationIds::default()),
 };
 

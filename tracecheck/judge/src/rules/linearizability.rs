@@ -28,7 +28,8 @@ Common bugs: answering a get from an outdated map; a retry that takes effect twi
 success.",
     example: include_str!("examples/K6.jsonl"),
     wants: Wants::Only(&[
-        Action::Restored,Action::Invoke,
+        Action::Restored,
+        Action::Invoke,
         Action::Return,
         Action::PutResult,
         Action::Executed,

@@ -156,7 +156,13 @@ Common bugs: comparing the last change with the lastApplied of an earlier term; 
 two conditions, as the thesis originally did.",
     example: include_str!("examples/M2.jsonl"),
     wants: Wants::Only(&[Action::ConfigEntry, Action::CoordCommit]),
-    needs: &[Events(&[Action::CoordCommit]), CONFIGURATIONS, STATES, CAUSES, If(Occasion::RealDisks, &[SYNCS])],
+    needs: &[
+        Events(&[Action::CoordCommit]),
+        CONFIGURATIONS,
+        STATES,
+        CAUSES,
+        If(Occasion::RealDisks, &[SYNCS]),
+    ],
     make: || Box::new(OneChangeAtATime),
 };
 
@@ -407,7 +413,14 @@ little if the log has ten million entries.",
         Action::Restored,
         Action::Send,
     ]),
-    needs: &[Events(&[Action::CoordCommit, Action::AppendConfirm]), CONFIGURATIONS, REQUESTS, SCRIPTED_LOGS, INSTALLS, STATES],
+    needs: &[
+        Events(&[Action::CoordCommit, Action::AppendConfirm]),
+        CONFIGURATIONS,
+        REQUESTS,
+        SCRIPTED_LOGS,
+        INSTALLS,
+        STATES,
+    ],
     make: || Box::new(LearnersCatchUp::default()),
 };
 

@@ -38,7 +38,14 @@ log in one write and storing the snapshot in a later one.",
         Action::SnapshotInstalled,
         Action::LogCompact,
     ]),
-    needs: &[Events(&[Action::SnapshotWrite, Action::CoordCommit]), If(Occasion::OwnSnapshot, &[Events(&[Action::SnapshotTaken])]), STATES, LOGS, CAUSES, InPart(&[INSTALLS, Events(&[Action::SnapshotTaken, Action::LogCompact, Action::Apply])])],
+    needs: &[
+        Events(&[Action::SnapshotWrite, Action::CoordCommit]),
+        If(Occasion::OwnSnapshot, &[Events(&[Action::SnapshotTaken])]),
+        STATES,
+        LOGS,
+        CAUSES,
+        InPart(&[INSTALLS, Events(&[Action::SnapshotTaken, Action::LogCompact, Action::Apply])]),
+    ],
     make: || Box::new(ValidSnapshots::default()),
 };
 
@@ -156,7 +163,10 @@ impl ValidSnapshots {
         }
 
         let log = cx.log(server)?;
-        let is_operation = |index: &Index| matches!(log.at(*index), EntryLookup::Entry(slot) if slot.operation != NO_OP);
+        let is_operation = |index: &Index| match log.at(*index) {
+            EntryLookup::Entry(slot) => slot.operation != NO_OP,
+            _ => false,
+        };
         let first = applied.index.max(log.base()).saturating_add(1);
         let skipped = (first..=index.min(log.last())).find(is_operation)?;
         let failure = Failure::new(
@@ -333,7 +343,14 @@ order, or chunks from different leaders.",
         Action::SnapshotWrite,
         Action::SnapshotInstalled,
     ]),
-    needs: &[Events(&[Action::SnapshotWrite, Action::CoordCommit]), If(Occasion::OwnSnapshot, &[Events(&[Action::SnapshotTaken])]), STATES, LOGS, CAUSES, InPart(&[INSTALLS, Events(&[Action::SnapshotTaken])])],
+    needs: &[
+        Events(&[Action::SnapshotWrite, Action::CoordCommit]),
+        If(Occasion::OwnSnapshot, &[Events(&[Action::SnapshotTaken])]),
+        STATES,
+        LOGS,
+        CAUSES,
+        InPart(&[INSTALLS, Events(&[Action::SnapshotTaken])]),
+    ],
     make: || Box::new(UnchangedSnapshots::default()),
 };
 

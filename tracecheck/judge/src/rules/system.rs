@@ -35,7 +35,16 @@ SystemReady may be missing, unless the header lists it among its events.",
         Action::PutRecvd,
         Action::GetRecvd,
     ]),
-    needs: &[Events(&[Action::SystemReady, Action::ServerJoined, Action::CoordElected]), VOTERS, CAUSES, If(Occasion::Unordered, &[Shows(Detail::ReportCauses)]), InPart(&[Shows(Detail::ReportCauses), If(Occasion::Any(&[Action::SystemReady]), &[Events(&[Action::Invoke])])])],
+    needs: &[
+        Events(&[Action::SystemReady, Action::ServerJoined, Action::CoordElected]),
+        VOTERS,
+        CAUSES,
+        If(Occasion::Unordered, &[Shows(Detail::ReportCauses)]),
+        InPart(&[
+            Shows(Detail::ReportCauses),
+            If(Occasion::Any(&[Action::SystemReady]), &[Events(&[Action::Invoke])]),
+        ]),
+    ],
     make: || Box::new(Readiness::default()),
 };
 

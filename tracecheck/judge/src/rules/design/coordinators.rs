@@ -30,7 +30,10 @@ A common bug is a heartbeat task that keeps running after the server has stepped
         Action::ServerFail,
         Action::CoordStepDown,
     ]),
-    needs: &[Events(&[Action::CoordElected]), InPart(&[STATES, ARRIVALS, Events(&[Action::CoordFail])])],
+    needs: &[
+        Events(&[Action::CoordElected]),
+        InPart(&[STATES, ARRIVALS, Events(&[Action::CoordFail])]),
+    ],
     make: || Box::new(ActsAsElected::default()),
 };
 

@@ -130,7 +130,18 @@ older term; requiring \"more up to date\" instead of \"at least as up to date\" 
 because of a leader that has been silent for longer than an election timeout.",
     example: include_str!("../examples/E10.jsonl"),
     wants: Wants::Only(&[Action::VoteReject, Action::PreVoteReject]),
-    needs: &[Events(&[Action::VoteRequest, Action::VoteConfirm]), ARRIVALS, VOTES, VOTERS, CAUSES, InPart(&[Shows(Detail::Reason), Events(&[Action::CoordFail]), If(Occasion::Any(&[Action::ConfigChange]), &[Events(&[Action::PreVoteReject])])])],
+    needs: &[
+        Events(&[Action::VoteRequest, Action::VoteConfirm]),
+        ARRIVALS,
+        VOTES,
+        VOTERS,
+        CAUSES,
+        InPart(&[
+            Shows(Detail::Reason),
+            Events(&[Action::CoordFail]),
+            If(Occasion::Any(&[Action::ConfigChange]), &[Events(&[Action::PreVoteReject])]),
+        ]),
+    ],
     make: || Box::new(ValidRefusals),
 };
 

@@ -23,7 +23,12 @@ Common bugs: adopting the term of every message, including older ones; becoming 
 the term; not writing the term to disk, so that a restart begins at term 0 (lab 2C).",
     example: include_str!("../examples/E1.jsonl"),
     wants: Wants::Everything,
-    needs: &[Events(&[Action::Proposal]), STATES, DISKS, InPart(&[ARRIVALS, Events(&[Action::VoteRequest])])],
+    needs: &[
+        Events(&[Action::Proposal]),
+        STATES,
+        DISKS,
+        InPart(&[ARRIVALS, Events(&[Action::VoteRequest])]),
+    ],
     make: || Box::new(MonotonicTerms::default()),
 };
 

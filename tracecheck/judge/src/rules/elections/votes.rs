@@ -85,7 +85,11 @@ follower; losing votedFor in a crash (lab 2C). Voting for the same candidate aga
 reply may have been lost.",
     example: include_str!("../examples/E3.jsonl"),
     wants: Wants::Only(VOTE_EVENTS),
-    needs: &[Events(&[Action::VoteConfirm]), DISKS, InPart(&[VOTES, If(Occasion::RealDisks, &[Shows(Detail::VotesFor)])])],
+    needs: &[
+        Events(&[Action::VoteConfirm]),
+        DISKS,
+        InPart(&[VOTES, If(Occasion::RealDisks, &[Shows(Detail::VotesFor)])]),
+    ],
     make: || Box::new(OneVote::default()),
 };
 

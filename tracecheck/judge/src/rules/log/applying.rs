@@ -38,7 +38,13 @@ older leaderCommit.",
         Action::Apply,
         Action::SnapshotInstalled,
     ]),
-    needs: &[STATES, LOGS, INSTALLS, If(Occasion::Operation, &[Events(&[Action::Apply])]), InPart(&[Events(&[Action::Apply])])],
+    needs: &[
+        STATES,
+        LOGS,
+        INSTALLS,
+        If(Occasion::Operation, &[Events(&[Action::Apply])]),
+        InPart(&[Events(&[Action::Apply])]),
+    ],
     make: || Box::new(AppliesInOrder::default()),
 };
 

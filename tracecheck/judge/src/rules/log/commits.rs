@@ -29,7 +29,13 @@ Common bugs: not checking the term of the entry; counting replies instead of ser
 the log instead of the index that a reply acknowledged.",
     example: include_str!("../examples/L3.jsonl"),
     wants: Wants::Only(&[Action::CoordCommit]),
-    needs: &[STORED_LOGS, SCRIPTED_LOGS, VOTERS, CAUSES, InPart(&[If(Occasion::RealDisks, &[SYNCS])])],
+    needs: &[
+        STORED_LOGS,
+        SCRIPTED_LOGS,
+        VOTERS,
+        CAUSES,
+        InPart(&[If(Occasion::RealDisks, &[SYNCS])]),
+    ],
     make: || Box::new(LeaderCommits),
 };
 
