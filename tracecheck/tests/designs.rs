@@ -2,7 +2,7 @@
 
 use crate::script::{Entry, INITIAL_STATE, Script, s};
 use tracecheck::schema::{Action, Event, Index, Kind, Role, Says, State};
-use tracecheck::{Verdict, judge_text};
+use tracecheck::{Offline, Verdict, judge_text};
 
 const ENTRIES: [Entry; 3] = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
 const FIRST: &[Entry] = &[ENTRIES[0]];
@@ -93,7 +93,13 @@ fn answers_to_entries() {
     }).transfer(1).clone();
     let unstored = written().append(1, 2, 1, (0, 0), FIRST).appended(1, 2, 1).agree(2, 1, 1, 1)
         .reply(2, 1, 1, 1).recv(1, 2).commit(1, 1, FIRST).clone();
+    // s1 has three entries, of which the next leader has only the first.
+    let pops = |entries: &[Entry]| Script::committed(FIRST).write(1, &ENTRIES[1..]).election(2, 3, 2)
+        .write(2, &[(2, 2, 22)]).append(2, 1, 2, (1, 1), entries)
+        .step(1, |run| run.appended(2, 1, 2).write_from(1, 3, &[]).write(1, &[(2, 2, 22)])).end();
     check(&[
+        ("entries are removed one by one", "", pops(&[(2, 2, 22)])),
+        ("the same without a conflict", "L11", pops(&[])),
         ("the commit index", "", answer(2)),
         ("beyond the commit index", "L2 DS4", answer(3)),
         ("the commit index, without states", "", stateless(answer(2))),
@@ -127,6 +133,12 @@ fn elections() {
         ("one Proposal has no state", "E11?", Script::with_leader().strip_state(Action::Proposal).end()),
         ("a bootstrapped leader", "", leads.clone()),
         ("a bootstrapped leader, without states", "", stateless(leads)),
+        ("one with a snapshot", "",
+            Script::of(3).leads(1).term(1, 1).log(1, 1, 1).set(1, |state| state.commit_index = 1).start(1)
+                .restored(1, (1, None), (1, 1), &[]).installed(1, 1, 1, 1).elected(1, 1).end()),
+        ("a vote survives a restart", "", Script::committed(FIRST).reopens(2, 0, FIRST).end()),
+        ("it does not", "E3",
+            Script::committed(FIRST).set(2, |state| state.voted_for = None).reopens(2, 0, FIRST).end()),
         ("a leader by restart", "E4 DS3", appointed().reopens(1, 0, FIRST).term(1, 2).elected(1, 2).end()),
         ("a bootstrapped log", "", bootstrapped.clone()),
         ("a bootstrapped log, without states", "", stateless(bootstrapped)),
@@ -168,6 +180,20 @@ fn disks() {
 }
 
 #[test]
+fn a_kill_does_not_excuse_the_loss_of_a_committed_entry() {
+    for (kept, is_proven) in [(2, true), (3, false)] {
+        let script =
+            on_disks().write(1, &[(4, 1, 14)]).sync(1).reopens(1, 0, &ENTRIES[..kept]).end();
+        let mut judge = Offline::merging(&script.header).for_other_recorder(None);
+        for (line, record) in (2..).zip(script.records) {
+            judge.push(line, record);
+        }
+        let (verdicts, _) = judge.finish(false);
+        assert_eq!(matches!(verdicts.get("L9"), Some(Verdict::Fail(_))), is_proven, "{kept}");
+    }
+}
+
+#[test]
 #[rustfmt::skip]
 fn snapshots() {
     let taken = || on_disks().copy(1, 3, 1, (0, 0), FIRST).take_snapshot(1, 2, 1, 2).take_snapshot(1, 3, 1, 3).clone();
@@ -184,7 +210,15 @@ fn snapshots() {
     let late = || Script::committed(&ENTRIES).apply(1, 1, 11).each(1..=30, |run, second| {
         run.then(|run| run.later(second, |run| _ = run.append(1, 2, 1, (3, 1), &[])))
     }).clone();
+    // s3 keeps its own entry 2 instead of the committed one.
+    let newer = [(2, 2, 22)];
+    let refused = Script::of(3).with_real_disks().start_with(1, 1, FIRST).start_with(2, 1, FIRST)
+        .start_with(3, 2, &ENTRIES).election(1, 2, 2).write(1, &newer).sync(1).replicate(1, 2, 2, (1, 1), &newer)
+        .commit(1, 2, &[FIRST[0], newer[0]]).take_snapshot(1, 2, 2, 2).snapshot(1, 2, 2, 2)
+        .send(1, Kind::InstallRequest, 3, 2).appended(1, 3, 2).clone();
     check(&[
+        ("a refused snapshot is acknowledged", "D1", reply(&mut refused.clone(), Some(2), None).end()),
+        ("only its matching entry is", "", reply(&mut refused.clone(), Some(1), None).end()),
         ("a synced snapshot", "", reply(&mut installed(), Some(3), None).end()),
         ("an unsynced snapshot", "D1", reply(taken().transfer(3), None, None).end()),
         ("one that replaces a conflicting log", "D1", reply(&mut conflict.clone(), Some(2), None).end()),
@@ -215,7 +249,24 @@ fn configurations() {
         index, entry_term: 1, voters: vec![s(1), s(other)], voters_outgoing: vec![], learners: vec![],
     };
     let joint = [(2, 1, 0)];
+    // These reports have no cause.
+    let report = |run: &mut Script| run.record(1, Event::change_done(&[s(1), s(2)], &[])).end();
+    let appended = || Script::committed(FIRST).copy(1, 3, 1, (0, 0), FIRST).configure(1, joint[0], &[1, 2], &[], &[]).clone();
+    let next = [(3, 1, 0)];
+    let committed = || appended().replicate_configuration(1, 2, (1, 1), &joint).commit(1, 1, &joint)
+        .write(1, &next).replicate(1, 2, 1, (2, 1), &next).commit(1, 1, &next).clone();
+    let others = [(2, 2, 0), (3, 2, 0)];
+    let initial = Event::ConfigChange { voters: vec![s(1), s(2), s(3)], voters_outgoing: vec![], learners: vec![] };
+    let mut lost = appended().election(2, 3, 2).write(2, &others)
+        .replicate(2, 3, 2, (1, 1), &others).commit(2, 2, &[FIRST[0], others[0], others[1]])
+        .take_snapshot(2, 3, 2, 3).send(2, Kind::InstallRequest, 1, 2).log(1, 3, 2)
+        .set(1, |state| state.commit_index = 3).appended(2, 1, 2).snapshot(1, 3, 2, 3).record(1, initial)
+        .installed(1, 3, 2, 3).clone();
     check(&[
+        ("a committed one is reported", "", report(&mut committed())),
+        ("an appended one is", "M5", report(&mut appended())),
+        ("a compacted one is", "", report(committed().take_snapshot(1, 3, 1, 3).snapshot(1, 3, 1, 3).compact(1, 3))),
+        ("one that a snapshot has replaced is", "M5", report(&mut lost)),
         ("an unchanged one begins a term", "", Script::with_leader().configure(1, (1, 1, 0), &[1, 2, 3], &[], &[]).end()),
         ("a changed one does", "M2", Script::with_leader().configure(1, (1, 1, 0), &[1, 2], &[], &[]).end()),
         ("two in one write", "M2",

@@ -547,10 +547,11 @@ impl Context {
     /// Whether the record makes a server the leader without an election: it is a CoordElected
     /// directly after the server's first start. The labs do not allow this.
     pub(crate) fn bootstraps_leader(&self, record: &Record) -> bool {
-        let started = record.server().and_then(|server| self.server(server)?.started);
+        let view = record.server().and_then(|server| self.server(server));
         !self.coverage.is_kit
             && matches!(record.event, Event::CoordElected { .. })
-            && started.is_some_and(|at| at.inc == 1 && at.seq.checked_add(1) == Some(record.at.seq))
+            && record.at.inc == 1
+            && view.is_some_and(|view| view.follows_start(record.at))
     }
 
     /// Returns the order in which the servers' writes reach their disks.

@@ -37,6 +37,8 @@ pub(crate) enum Detail {
     ReportCauses,
     /// The causes of ReadPoints.
     ReadCauses,
+    /// The causes of reports that a membership change is done.
+    ChangeCauses,
     /// The `votesFor` of replies that grant a vote.
     VotesFor,
     /// The `matchIndex` of replies that accept entries.
@@ -58,6 +60,7 @@ impl Detail {
             Detail::ForwardCauses => "cause of forwarded requests",
             Detail::ReportCauses => "cause of SystemReady",
             Detail::ReadCauses => "cause of ReadPoint",
+            Detail::ChangeCauses => "cause of change done",
             Detail::VotesFor => "Send.votesFor",
             Detail::MatchIndex => "Send.matchIndex",
             Detail::Says => "says",

@@ -35,6 +35,7 @@ pub(crate) struct Survey {
     received: Bits,
     has_granted_vote: bool,
     has_commit_index: bool,
+    has_reported_change: bool,
     last_time_ns: u64,
     /// The servers that first started with entries, and have not written them since.
     preloaded: ServerSet,
@@ -105,6 +106,10 @@ impl Survey {
             }
             Event::VoteReject { reason, .. } | Event::PreVoteReject { reason, .. } => {
                 self.show_if(reason.is_some(), Detail::Reason);
+            }
+            Event::Logged { .. } if record.event.as_change_done().is_some() => {
+                self.has_reported_change = true;
+                self.show_if(record.cause.is_some(), Detail::ChangeCauses);
             }
             _ => {}
         }
@@ -238,6 +243,7 @@ impl Survey {
             }
             Detail::ReportCauses => self.contains(Action::SystemReady),
             Detail::ReadCauses => self.contains(Action::ReadPoint),
+            Detail::ChangeCauses => self.has_reported_change,
             Detail::VotesFor => self.has_granted_vote && was_sent(Kind::VoteReply),
             Detail::MatchIndex => {
                 let may_accept =

@@ -5,7 +5,7 @@
 //! earlier record, so each server's history is kept as a list of `Period`s. A *position* counts a
 //! server's own records, and a *step* is its reaction to one input.
 
-use super::{EntryLookup, Log, PerServer};
+use super::{Commits, EntryLookup, Log, PerServer};
 use crate::order::partition_point_near_end;
 use crate::quorum::{Configuration, ServerSet, Shortfall};
 use raftlab_types::sorted::SortedMap;
@@ -192,10 +192,13 @@ impl Members {
     }
 
     /// Whether the configuration's entry has not been replaced in this log.
-    pub(crate) fn is_in_log(&self, period: &Period, log: &Log) -> bool {
+    pub(crate) fn is_in_log(&self, period: &Period, log: &Log, commits: &Commits) -> bool {
         let Period { index, configuration, .. } = period;
         let is_same = |term| self.entries.get(&(*index, term)) == Some(configuration);
-        *index == 0 || log.term_at(*index).is_none_or(is_same)
+        // A snapshot has the committed entry, whatever the log had before.
+        let covered = commits.at(*index).next().filter(|_| *index <= log.snapshot_index());
+        let term = log.term_at(*index).or(covered.map(|commit| commit.entry_term));
+        *index == 0 || term.is_none_or(is_same)
     }
 
     /// Returns the entry in this log that began the server's current, uninterrupted period as a

@@ -65,8 +65,8 @@ pub(crate) struct ServerView {
     pub(crate) disk: Option<DiskState>,
     /// The term and vote that the server started with.
     pub(crate) restored_vote: Option<TermAndVote>,
-    /// The ServerStart, or the Restored that follows it.
-    pub(super) started: Option<Stamp>,
+    /// The last record of its start: ServerStart, or one that shows what it has loaded.
+    started: Option<Stamp>,
     /// The last record whose state has another vote than the one before it.
     pub(crate) vote_changed: Option<Stamp>,
     /// The highest term in a message from a leader since the last election timeout.
@@ -94,6 +94,11 @@ impl ServerView {
                 || state.role == Role::Candidate && term.checked_add(1) == Some(state.term)
         };
         state.role == Role::Leader || self.heard_leader_term.is_some_and(is_current)
+    }
+
+    /// Whether the server has done nothing but start before this record.
+    pub(super) fn follows_start(&self, at: Stamp) -> bool {
+        self.started.is_some_and(|started| started.seq.checked_add(1) == Some(at.seq))
     }
 
     /// Updates the view from the next record. Returns whether the record begins a step.
@@ -134,6 +139,17 @@ impl ServerView {
             }
             Event::Recv { kind: Kind::AppendRequest | Kind::InstallRequest, term, .. } => {
                 self.heard_leader_term = self.heard_leader_term.max(Some(term));
+            }
+            Event::SnapshotInstalled { index, .. } if self.follows_start(at) => {
+                self.applied = self.applied.max(index);
+                self.started = Some(at);
+            }
+            Event::ConfigChange { .. }
+            | Event::ServerJoining { .. }
+            | Event::ServerJoined { .. }
+                if self.follows_start(at) =>
+            {
+                self.started = Some(at);
             }
             Event::Apply { index, .. }
             | Event::SnapshotInstalled { index, .. }

@@ -5,8 +5,8 @@
 
 use super::members::format_servers;
 use crate::context::Context;
-use crate::needs::Need::{Events, InPart};
-use crate::needs::{CONFIGURATIONS, STATES};
+use crate::needs::Need::{Events, InPart, Shows};
+use crate::needs::{CONFIGURATIONS, Detail, STATES};
 use crate::quorum::Configuration;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Record};
@@ -29,7 +29,7 @@ appended; reporting success after losing leadership, or after giving up on a new
         Events(&[Action::CoordCommit]),
         CONFIGURATIONS,
         STATES,
-        InPart(&[Events(&[Action::Logged])]),
+        InPart(&[Events(&[Action::Logged]), Shows(Detail::ChangeCauses)]),
     ],
     make: || Box::new(CommittedChanges),
 };
@@ -41,9 +41,13 @@ impl Rule for CommittedChanges {
         // The `tracing` events of a student's code have no state.
         let (Some(server), Some(state)) = (cx.judged(record), record.state) else { return };
         let Some((voters, learners)) = record.event.as_change_done() else { return };
-        let (Some(log), Some(arrival)) =
-            (cx.log(server), record.cause.and_then(|cause| cx.order.position(cause)))
-        else {
+        let arrival = if cx.coverage.shows(Detail::ChangeCauses) {
+            record.cause.and_then(|cause| cx.order.position(cause))
+        } else {
+            // The request may have arrived at any time.
+            Some(0)
+        };
+        let (Some(log), Some(arrival)) = (cx.log(server), arrival) else {
             return tally.unknown(|| format!("the request that {} answers is missing", record.at));
         };
 
@@ -51,9 +55,9 @@ impl Rule for CommittedChanges {
         // arrived, because the next change may already have replaced it.
         let requested = Configuration::from_sets(&voters, &[], &learners);
         let used = cx.members.used_between(server, arrival.saturating_add(1), u64::MAX);
-        let matching = used
-            .iter()
-            .find(|period| period.configuration == requested && cx.members.is_in_log(period, log));
+        let matching = used.iter().find(|period| {
+            period.configuration == requested && cx.members.is_in_log(period, log, &cx.commits)
+        });
         let problem = match matching {
             Some(period) if period.index <= state.commit_index => return tally.met(),
             Some(period) => format!(

@@ -109,7 +109,7 @@ struct Outgoing<'a> {
 
 impl Outgoing<'_> {
     /// Returns any data that the message depends on but that is not on disk yet.
-    fn find_unsynced(&self) -> Option<UnsyncedData> {
+    fn find_unsynced(&self, cx: &Context) -> Option<UnsyncedData> {
         // The term must be on disk. A pre-vote reply is exempt: if it is granted, it carries the
         // candidate's term, which the voter does not adopt.
         if self.disk.term < self.term && self.kind != Kind::PreVoteReply {
@@ -122,7 +122,7 @@ impl Outgoing<'_> {
             return None;
         }
         self.check_vote()
-            .or_else(|| self.check_snapshot(self.snapshot?))
+            .or_else(|| self.check_snapshot(cx, self.snapshot?))
             .or_else(|| self.check_entries())
     }
 
@@ -173,15 +173,20 @@ impl Outgoing<'_> {
     }
 
     /// Checks that the disk has an acknowledged snapshot, or the entries that it covers.
-    fn check_snapshot(&self, upto: Index) -> Option<UnsyncedData> {
+    fn check_snapshot(&self, cx: &Context, upto: Index) -> Option<UnsyncedData> {
         let on_disk = if self.disk.last_index < upto {
             format!("its disk had entries only up to {}", self.disk.last_index)
         } else {
             // The snapshot may be about to replace a longer log that conflicts with it.
             let replica = self.replica.filter(|replica| replica.is_known())?;
             let durable_term = replica.durable().log.term_at(upto)?;
-            let (written_index, written_term) = replica.written.log.snapshot;
-            if written_index != upto || written_term == durable_term {
+            let snapshot_term = match replica.written.log.snapshot {
+                (index, term) if index == upto => term,
+                // The labs' scenarios check that the server adopts the snapshot.
+                _ if cx.coverage.is_kit => return None,
+                _ => cx.commits.at(upto).find(|commit| commit.term <= self.term)?.entry_term,
+            };
+            if snapshot_term == durable_term {
                 return None;
             }
             format!("entry {upto} on its disk had term {durable_term}")
@@ -325,7 +330,7 @@ impl Transfer {
         }
 
         let is_unsynced = |chunk: &Chunk| {
-            chunk.acknowledged(says).is_some_and(|upto| reply.check_snapshot(upto).is_some())
+            chunk.acknowledged(says).is_some_and(|upto| reply.check_snapshot(cx, upto).is_some())
         };
         if self.unanswered.iter().any(is_unsynced) {
             self.doubtful_reply.get_or_insert(at);
@@ -363,7 +368,7 @@ impl Rule for SyncBeforeSend {
             let transfer = self.transfers.get_or_default(Inbox::new(server, record, to));
             message.snapshot = transfer.answer(cx, &message, says, record.at);
         }
-        let Some(unsynced) = message.find_unsynced() else { return tally.met() };
+        let Some(unsynced) = message.find_unsynced(cx) else { return tally.met() };
 
         let failure = message
             .failure(unsynced, view.and_then(|view| view.answered))

@@ -174,6 +174,18 @@ fn takes_back_vote(before: TermAndVote, after: TermAndVote) -> bool {
     after.term < before.term || (after.term == before.term && has_lost_vote)
 }
 
+/// Whether the log now ends before a synced entry that every leader since the disk's term has, so
+/// that no correct write can have removed it. The kit's own tests damage logs on purpose.
+fn loses_committed_entry(cx: &Context, old: &OldDisk, restored: &Image) -> bool {
+    let Image { vote, log } = &old.image;
+    let index = restored.log.last().saturating_add(1);
+    let mut commits = cx.commits.at(index).filter(|commit| commit.term <= vote.term);
+    !cx.coverage.is_kit
+        && old.pending.is_empty()
+        && restored.log.snapshot_index() <= log.snapshot_index()
+        && commits.any(|commit| log.term_at(index) == Some(commit.entry_term))
+}
+
 /// Describes a restored disk that no prefix of the server's writes explains.
 fn wrong_disk(server: Server, old: &OldDisk, Difference { before, actual }: Difference) -> Failure {
     let mut failure = Failure::new(
@@ -251,7 +263,9 @@ impl Restarts {
 
         // A killed process may have made writes whose records it lost.
         let missing = cx.describe_missing_from(server);
-        if cx.lost_tails && !takes_back_vote(old.image.vote, restored.vote) && missing.is_none() {
+        let is_inexcusable = takes_back_vote(old.image.vote, restored.vote)
+            || loses_committed_entry(cx, old, restored);
+        if cx.lost_tails && !is_inexcusable && missing.is_none() {
             return tally.unknown(|| {
                 format!(
                     "{server} may have lost its last records when it was killed before {}: it \

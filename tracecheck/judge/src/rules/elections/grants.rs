@@ -184,6 +184,13 @@ impl RefusedVote<'_> {
             Some(to) => {
                 format!("its vote for {} was in an earlier term", candidate_name(self.voter, to))
             }
+            None if self
+                .cx
+                .voted_for(self.term, self.voter)
+                .any(|(to, _)| to == self.candidate) =>
+            {
+                format!("it had voted for {}, the same candidate", self.candidate)
+            }
             None => "it had not voted in that term".to_owned(),
         };
 

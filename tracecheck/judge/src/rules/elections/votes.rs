@@ -183,7 +183,7 @@ impl BindingVote {
 
 impl OneVote {
     /// Checks that a server sets votedFor when it votes, and does not clear it for the rest of the
-    /// term and incarnation.
+    /// term. A restart may lose it, unless another recorder assumes that writes are durable.
     fn check_voted_for(
         &mut self,
         cx: &Context,
@@ -192,8 +192,10 @@ impl OneVote {
         record: &Record,
     ) -> Option<Failure> {
         let last_vote = self.state_votes.get_mut(server);
-        let vote_in_term =
-            last_vote.filter(|vote| vote.term == state.term && vote.since.inc == record.at.inc);
+        let must_last = |vote: &StateVote| {
+            vote.since.inc == record.at.inc || !(cx.coverage.is_kit || cx.real_disks)
+        };
+        let vote_in_term = last_vote.filter(|vote| vote.term == state.term && must_last(vote));
 
         // If the state has a vote, remember the first record that showed it.
         if let Some(candidate) = state.voted_for {

@@ -156,6 +156,16 @@ fn leader_entry(
     }
 }
 
+/// Whether the log still conflicts with the last entry that the request covers. Outside the labs, a
+/// follower may remove its entries one by one, from the end.
+fn has_earlier_conflict(cx: &Context, server: Server) -> bool {
+    let Some((_, RequestLookup::Request(request))) = cx.current_request(server) else {
+        return false;
+    };
+    let own_term = cx.log(server).and_then(|log| log.term_at(request.last()));
+    !cx.coverage.is_kit && own_term.is_some() && own_term != request.term_at(request.last())
+}
+
 impl Rule for ReplacesOnConflict {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let (Some(server), Event::LogWrite { from, entries, .. }) =
@@ -200,6 +210,11 @@ impl Rule for ReplacesOnConflict {
                 ),
                 request.map(|at| (at, format!("contains entry {from} of term {term}"))),
             ),
+            LeaderEntry::NotCovered(_)
+                if entries.is_empty() && has_earlier_conflict(cx, server) =>
+            {
+                return tally.met();
+            }
             LeaderEntry::NotCovered(at) => (
                 format!("even though the request it was handling does not cover entry {from}"),
                 Some((at, format!("does not cover entry {from}"))),
