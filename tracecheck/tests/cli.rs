@@ -212,7 +212,12 @@ fn log_hides_heartbeats() {
     let CliOutput { code, out, .. } = cli.run(&["log", &path]);
     assert_eq!(code, 0);
     assert!(out.contains("LEADER t1") && !out.contains("AppendRequest"), "{out}");
-    assert!(out.contains("(2 heartbeat records are hidden; use --all to show them)"), "{out}");
+    assert!(
+        out.contains(
+            "(2 heartbeat and AppendEntries RPC records are hidden; use --all to show them)"
+        ),
+        "{out}"
+    );
     assert!(cli.run(&["log", "--all", &path]).out.contains("← s1 AppendRequest t1"));
     let filtered = cli.run(&["log", "--node", "s2", "--trace", "etrace", &path]).out;
     assert_eq!(filtered, "  seconds s2\n   0.0100 votes for s1 t1\n");

@@ -6,6 +6,7 @@ use crate::merge::{killed, split, text};
 use crate::real::real;
 use crate::script::{Script, c, s};
 use std::fs;
+use tracecheck::Overall;
 use tracecheck::schema::{Action, Event, Node};
 
 fn foreign(script: Script) -> Script {
@@ -61,6 +62,8 @@ fn a_real_run_in_one_file_is_judged_like_its_directory() {
         let cut = parts.join("{\"node\":\"s");
         for layout in [script.text(), parts.concat(), parts.join("\u{feff}"), unterminated, cut] {
             assert_eq!(verdicts(cli.run_with_input(&["check", "-"], &layout)), expected);
+            let overall = crate::recorders::judge(&layout).overall();
+            assert_eq!(overall, if expected.0 == 0 { Overall::Pass } else { Overall::Fail });
             assert_eq!(cli.run(&["log", &cli.file("all", layout)]).out, cli.run(&["log", "."]).out);
         }
     }

@@ -209,3 +209,14 @@ fn a_history_keeps_its_times_and_faults() {
         assert_eq!(page(&history, &[])["lines"], false);
     }
 }
+
+#[test]
+fn times_in_other_units_are_not_shown_as_nanoseconds() {
+    for start in [1_700_000_000_000_u64, 1_700_000_000_000_000] {
+        let events = [("invoke", start), ("ok", start + 9_000_000)];
+        let lines = events.map(|(kind, time)| {
+            format!("{{:process 0 :type :{kind} :f :write :value 1 :time {time}}}\n")
+        });
+        assert_eq!(page(&lines.concat(), &[])["lines"], true);
+    }
+}

@@ -124,6 +124,31 @@ fn elections_invent_no_outcome() {
     });
 }
 
+/// Returns the sentences about each operation, and the roles of the servers that receive it.
+fn claims_about_operations(run: &Run) -> Vec<String> {
+    let inquiry = Inquiry::new(&run.header, &run.records);
+    let mut claims = Vec::new();
+    for op in inquiry.operations() {
+        let answer = inquiry.operation(op).expect("the trace mentions it");
+        let sentences = answer.conclusion.trim_end_matches('.').split(". ");
+        claims.extend(sentences.map(|sentence| format!("{op}: {sentence}")));
+        for line in &answer.lines {
+            let role = line.text.split_once(", receives it");
+            claims.extend(role.map(|(role, _)| format!("{op}: {role}")));
+        }
+    }
+    claims
+}
+
+#[test]
+fn an_operation_gets_no_invented_fate() {
+    const CAVEATS: [&str; 4] = ["recorded", "is known", "committed by", "It returned:"];
+    assert_agreement(runs(), claims_about_operations, |complete, reduced| {
+        let is_certain = |claim: &&String| !CAVEATS.iter().any(|it| claim.contains(it));
+        reduced.iter().filter(is_certain).filter(|it| !complete.contains(it)).cloned().collect()
+    });
+}
+
 fn summary_lines(run: &Run) -> Vec<String> {
     let answers = Inquiry::new(&run.header, &run.records).summary(0);
     let periods = answers.iter().filter(|it| ["Leaders", "Faults"].contains(&it.title.as_str()));

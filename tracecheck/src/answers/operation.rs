@@ -137,6 +137,9 @@ impl Inquiry<'_> {
         if fates.len() <= MAX_DESCRIBED_ENTRIES {
             return fates;
         }
+        if !self.records_all(Action::LogWrite) {
+            return vec![format!("It is known to be in {} committed entries.", entries.len())];
+        }
 
         let commits = match entries.values().filter(|entry| entry.committed.is_some()).count() {
             0 => "no commit is recorded".to_owned(),

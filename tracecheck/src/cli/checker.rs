@@ -126,24 +126,14 @@ impl Checker {
     ) -> Result<Checker, InputError> {
         waivers::check_allowed(header, &option.waive)
             .map_err(|error| (format!("{}: {error}", input::name(path)), Status::Unreadable))?;
-        let checker =
-            Checker::new(header, files.declared_events().as_deref(), path, files.is_merged())
-                .waiving(&files.waived)
-                .waiving(&option.waive)
-                .doubting(files.order_doubt.clone());
-        Ok(Checker { first_locations: files.first_locations(), ..checker })
-    }
-
-    pub(crate) fn waiving(mut self, rules: &[&'static RuleInfo]) -> Checker {
-        for rule in rules {
-            self.judge = self.judge.waiving(rule);
+        let mut checker =
+            Checker::new(header, files.declared_events().as_deref(), path, files.is_merged());
+        for rule in files.waived.iter().chain(&option.waive) {
+            checker.judge = checker.judge.waiving(rule);
         }
-        self
-    }
-
-    /// If there is a doubt about the records' order, violations that depend on it become unknown.
-    pub(crate) fn doubting(self, order_doubt: Option<String>) -> Checker {
-        Checker { order_doubt, ..self }
+        checker.order_doubt.clone_from(&files.order_doubt);
+        checker.first_locations = files.first_locations();
+        Ok(checker)
     }
 
     /// Adds the record that was read from this location.

@@ -13,7 +13,7 @@ use crate::schema::{Action, Header, Node, Record, Server, Stamp};
 use crate::sequence::Sequencer;
 use crate::{RuleInfo, is_from_real_cluster, other_formats, waivers};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::io::BufRead;
+use std::io::{BufRead, Cursor};
 
 /// The location of a record: the file number in the high bits, the line number in the low bits.
 pub type Location = u64;
@@ -73,8 +73,22 @@ impl Files {
     /// Opens one file. If it holds all processes of a real run, it is read like their files.
     pub fn single(path: &str) -> Result<(Header, Files), InputError> {
         let name = input::name(path);
-        let mut file =
+        let file =
             Source::open(0, name, open_input(path)?).map_err(|error| input_error(name, &error))?;
+        Files::of_source(file)
+    }
+
+    /// Like [`Files::single`], for a text. The only error that can follow is an incomplete last line.
+    pub(crate) fn of_text(text: &str) -> Result<(Header, Files), ReadError> {
+        let mut file = Source::open(0, "the text", Box::new(Cursor::new(text.to_owned())))?;
+        while file.read_ahead() {}
+        if let Some(error) = file.error.take_if(|error| !error.is_cut()) {
+            return Err(error);
+        }
+        Files::of_source(file).map_err(|(reason, _)| ReadError::unsupported(reason))
+    }
+
+    fn of_source(mut file: Source) -> Result<(Header, Files), InputError> {
         let mut files = Files::default();
         files.note_start(&mut file);
         if let Some(parts) = files.split(&mut file) {

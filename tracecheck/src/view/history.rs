@@ -4,6 +4,7 @@
 
 use crate::linear::formats::Annotations;
 use crate::linear::{Explanation, History, Operation};
+use crate::other_formats::time_unit;
 use crate::{End, Judge, RuleInfo, Verdict, Verdicts, Violation, Witness, nemesis, rule, rules};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Durability, Event, Header, Node, Op, Record, RunId, SCHEMA, Stamp};
@@ -88,7 +89,7 @@ pub fn annotated_records(
     (header, records)
 }
 
-/// Returns the time of each event, if all have one.
+/// Returns the time of each event, if all have one in nanoseconds.
 fn times_of(events: &[ClientEvent], annotations: &Annotations) -> Option<Vec<u64>> {
     let mut times = Vec::new();
     for ClientEvent { index, event, .. } in events {
@@ -97,7 +98,8 @@ fn times_of(events: &[ClientEvent], annotations: &Annotations) -> Option<Vec<u64
         times.push(if is_return { own.returned_ns? } else { own.invoked_ns? });
     }
     let length = times.last()?.saturating_sub(*times.first()?);
-    (length >= MIN_LENGTH_NS).then_some(times)
+    let has_other_unit = length < MIN_LENGTH_NS || time_unit(times[0]).is_some();
+    (!has_other_unit).then_some(times)
 }
 
 /// Numbers each client's operations from 1, and returns their events in real-time order.

@@ -1,7 +1,7 @@
 //! History files: each format, the errors for invalid files, and the command's output.
 
 use crate::command::{Cli, CliOutput};
-use crate::script::{Script, append, done, get, op, put, value};
+use crate::script::{Script, append, c, done, get, op, put, value};
 use std::fmt::Write;
 
 /// c1 puts 1, then 2; c2 then gets `observed`.
@@ -386,5 +386,20 @@ fn one_file_of_a_real_run_proves_nothing() {
     for script in [one_client, unordered] {
         let (code, out) = run_quiet(&Cli::new(), "h", script.on_real_clocks().text());
         assert!(code == 3 && out.contains("run `tracecheck check`"), "{out}");
+    }
+}
+
+#[test]
+fn a_whole_real_run_in_one_file_gets_a_verdict() {
+    let mut killed = raftlab_trace("1");
+    killed.records.pop();
+    let reader_first = |observed| {
+        let mut script = raftlab_trace(observed);
+        script.records.sort_by_key(|record| record.at.node != c(2));
+        script
+    };
+    for (script, expected) in [(killed, 1), (reader_first("2"), 0), (reader_first(""), 3)] {
+        let (code, out) = run_quiet(&Cli::new(), "h", script.on_real_clocks().text());
+        assert_eq!(code, expected, "{out}");
     }
 }

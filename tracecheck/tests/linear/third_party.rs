@@ -299,6 +299,9 @@ fn times_may_have_zones() {
     assert_verdicts(&[
         (&read_at("\"2024-03-01T15:30:01+05:30\""), 0, ""),
         (&read_at("\"2024-03-01 02:00:04-0800\""), 1, ""),
+        (&read_at("\"2024-03-01T10:00Z\""), 0, ""),
+        (&read_at("1709287203500000001.0"), 1, ""),
+        (&read_at("1709287203499999999.5"), 0, ""),
         (&read_at("\"1709287201000000000\""), 0, ""),
     ]);
     let (_, report) = judge(&read_at("\"noon\""), &[]);
@@ -340,6 +343,7 @@ fn other_text_neither_hides_events_nor_counts_as_one() {
         (&format!("{write}WARN slow\n0 :invoke :read nil\n0 :ok :read 7\n"), 1, ""),
         (&format!("{write}INFO jepsen.db: started n1 :ok\n"), 0, ""),
         (&format!("{write}0 :invoke :read nil\n0\t:ok\t:read\t1\t:retried\n"), 0, ""),
+        ("0\t:invoke\t:write\tx\t1\n0\t:ok\t:write\tx\t1\n", 2, "more than one value"),
         (&(timed(&[(0, "write", "1", "1", "2")]) + nemesis), 0, ""),
         (&timed(&[(0, "append", "1", "1", "2"), (0, "read", "[1]", "3", "4")]), 2, "reads a list"),
     ]);

@@ -150,9 +150,6 @@ pub(crate) fn judge<'a>(
         report.notes.push("The lines were out of order, so they were sorted by :time.".to_owned());
     }
     report.notes.extend_from_slice(&annotations.notes);
-    if let Some(doubt) = annotations.doubt {
-        return Report { status: Status::Unknown, sentence: doubt.to_owned(), ..report };
-    }
 
     let budget = Budget { steps: options.budget, ..Budget::default() };
     // Vector clocks give only a partial order, and the last line may be incomplete. In both cases,
@@ -160,7 +157,10 @@ pub(crate) fn judge<'a>(
     let needs_explanation = detail == Detail::Counterexample
         || loaded.causality.is_some()
         || loaded.open_line.is_some();
-    if needs_explanation && loaded.history.len() > LONG_HISTORY_OPERATIONS {
+    if needs_explanation
+        && annotations.doubt.is_none()
+        && loaded.history.len() > LONG_HISTORY_OPERATIONS
+    {
         print_early_verdict(loaded, budget, name);
     }
 
@@ -168,6 +168,9 @@ pub(crate) fn judge<'a>(
     let explaining = if needs_explanation { budget.explaining } else { 0 };
     let verdict = check(&loaded.history, Budget { explaining, ..budget });
 
+    if let (Verdict::Violation(_), Some(doubt)) = (&verdict, annotations.doubt) {
+        return Report { status: Status::Unknown, sentence: doubt.to_owned(), ..report };
+    }
     conclude(&mut report, verdict, loaded, options, detail);
     report
 }

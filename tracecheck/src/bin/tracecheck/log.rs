@@ -260,7 +260,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     }
     if filter.hidden_heartbeats > 0 {
         out.line(&format!(
-            "({} heartbeat records are hidden; use --all to show them)",
+            "({} heartbeat and AppendEntries RPC records are hidden; use --all to show them)",
             filter.hidden_heartbeats
         ))?;
     }

@@ -102,7 +102,7 @@ fn parse_event(line: u64, before: &str, kind: Type, after: &str) -> Result<Event
     let function = after.split(char::is_whitespace).next().unwrap_or_default();
     let clock = logged_time(before).map_or(Clock::Absent, Clock::Logged);
     if is_nemesis(process) {
-        let value = parse_value(&after[function.len()..]).unwrap_or(None);
+        let value = parse_value(&after[function.len()..], kind).unwrap_or(None);
         let function = function.trim_start_matches(':').to_owned();
         return Ok(Event { process: process.to_owned(), kind, function, key: None, value, clock });
     }
@@ -117,7 +117,7 @@ fn parse_event(line: u64, before: &str, kind: Type, after: &str) -> Result<Event
     // Ignore what follows a failure, because it can be a free-form error message.
     let value = match kind {
         Type::Fail | Type::Info => None,
-        Type::Invoke | Type::Ok => parse_value(&after[function.len()..])
+        Type::Invoke | Type::Ok => parse_value(&after[function.len()..], kind)
             .map_err(|problem| LoadError::new(line, problem))?,
     };
     let process = process.trim_start_matches(':').to_owned();
@@ -127,14 +127,15 @@ fn parse_event(line: u64, before: &str, kind: Type, after: &str) -> Result<Event
 
 /// Parses the rest of a line, which must be empty or one value. The error is worded to follow a
 /// prefix such as `line 7 `.
-fn parse_value(text: &str) -> Result<Option<Edn>, String> {
+fn parse_value(text: &str, kind: Type) -> Result<Option<Edn>, String> {
     if text.is_empty() {
         return Ok(None);
     }
     let mut parser = Parser::new(text, 0);
     let value = parser.value();
-    // Another column has an error message.
-    if parser.rest().starts_with('\t')
+    // A result may have another column, with an error message.
+    if kind != Type::Invoke
+        && parser.rest().starts_with('\t')
         && let Ok(value) = value
     {
         return Ok(Some(value));

@@ -20,10 +20,10 @@ use crate::text::{NOT_TEXT, Text};
 use crate::{is_from_real_cluster, other_formats};
 use edn::{EdnError, Parser};
 use event::Event;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Cursor, Read};
 use tracecheck_judge::wording::escape_control;
-use tracecheck_schema::Event as Recorded;
+use tracecheck_schema::{Event as Recorded, Record};
 
 /// The format of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,7 +135,7 @@ impl Loaded {
 pub struct Annotations {
     /// Remarks on how the file was read, one or two sentences each.
     pub notes: Vec<String>,
-    /// Why the file proves no verdict, if it does not.
+    /// Why a violation in this file would prove nothing.
     pub doubt: Option<&'static str>,
     /// The times of each operation, by its index in the history.
     pub(crate) times: Vec<OperationTimes>,
@@ -322,23 +322,28 @@ fn read_first_line(input: &mut impl BufRead) -> Result<(u64, Vec<u8>), LoadError
 
 /// Reads the operations in a raftlab trace.
 fn load_raftlab(input: impl BufRead) -> Result<(Loaded, Annotations), LoadError> {
-    let (_, mut reader) = Reader::open(input)?;
+    let (header, mut reader) = Reader::open(input)?;
     let mut history = History::new();
     let mut cut = None;
     let mut has_ended = false;
-    let mut real_times = Vec::new();
+    let mut servers = BTreeSet::new();
+    let mut real_records = Vec::new();
+    let mut observe = |line, record: &Record| {
+        history
+            .observe(&record.event, line)
+            .map_err(|error| LoadError::from_history_error(line, &error))
+    };
     while let Some(next) = reader.next_record() {
         match next {
             Ok((line, record)) => {
                 has_ended |= matches!(record.event, Recorded::RunEnd { .. });
-                if is_from_real_cluster(&record)
-                    && matches!(record.event, Recorded::Invoke { .. } | Recorded::Return { .. })
+                servers.extend(record.server());
+                if real_records.is_empty() && !is_from_real_cluster(&record) {
+                    observe(line, &record)?;
+                } else if matches!(record.event, Recorded::Invoke { .. } | Recorded::Return { .. })
                 {
-                    real_times.push(record.t_ns);
+                    real_records.push((line, record));
                 }
-                history
-                    .observe(&record.event, line)
-                    .map_err(|error| LoadError::from_history_error(line, &error))?;
             }
             Err(error) if error.is_cut() => {
                 cut = Some(error.to_string());
@@ -351,17 +356,46 @@ fn load_raftlab(input: impl BufRead) -> Result<(Loaded, Annotations), LoadError>
     if cut.is_none() && !has_ended {
         cut = Some("the trace has no RunEnd, so the run may have continued".to_owned());
     }
+
+    let is_cluster = servers.len() > 1 || servers.len() == header.servers.len();
+    let is_whole_run = has_ended || (is_cluster && reader.headers.len() == 1);
+    let doubt = doubt_about(&real_records, is_whole_run);
+    for (line, record) in in_order_of_clocks(real_records) {
+        observe(line, &record)?;
+    }
     if history.is_empty() && cut.is_none() {
         return Err(LoadError::NoOperations(Format::Raftlab.name()));
     }
 
-    let mut annotations = Annotations::default();
-    let is_whole_run_in_order = has_ended && real_times.is_sorted();
-    if !real_times.is_empty() && !is_whole_run_in_order {
-        annotations.doubt = Some(
-            "this trace of a real run may lack other clients' operations, or their real-time \
-             order; run `tracecheck check` on all files of the run",
-        );
-    }
+    let annotations = Annotations { doubt, ..Annotations::default() };
     Ok((Loaded { cut, ..Loaded::new(history, Format::Raftlab) }, annotations))
+}
+
+/// Says what, other than a bug, could explain a violation among the records of real clients.
+fn doubt_about(records: &[(u64, Record)], is_whole_run: bool) -> Option<&'static str> {
+    if !records.is_empty() && !is_whole_run {
+        Some(
+            "not linearizable, unless this file lacks other clients' operations; run `tracecheck \
+             check` on all files of the run, or end a complete file with a RunEnd",
+        )
+    } else if !records.is_sorted_by_key(|(_, record)| record.t_ns) {
+        Some(
+            "not linearizable, unless the clients' clocks differ; run `tracecheck check` to judge \
+             the servers too",
+        )
+    } else {
+        None
+    }
+}
+
+/// Sorts records, each with its line, by time. A node keeps its order even if its clock goes back.
+fn in_order_of_clocks(mut records: Vec<(u64, Record)>) -> Vec<(u64, Record)> {
+    let mut clocks = BTreeMap::new();
+    for (_, record) in &mut records {
+        let clock = clocks.entry((record.at.node, record.at.inc)).or_insert(0);
+        *clock = record.t_ns.max(*clock);
+        record.t_ns = *clock;
+    }
+    records.sort_by_key(|(_, record)| record.t_ns);
+    records
 }

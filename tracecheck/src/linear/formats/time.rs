@@ -27,9 +27,10 @@ impl Time {
     }
 
     fn of_number(text: &str) -> Option<Time> {
-        // Parse an integer exactly: nanoseconds since 1970 do not fit into an `f64`.
-        if let Ok(whole) = text.parse::<i128>() {
-            return whole.checked_mul(BILLION).map(Time);
+        // Parse plain digits exactly: nanoseconds since 1970 do not fit into an `f64`.
+        let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+        if whole.parse::<i128>().is_ok() && fraction.bytes().all(|byte| byte.is_ascii_digit()) {
+            return format!("{whole}{fraction:0<9.9}").parse().ok().map(Time);
         }
         let number = text.parse::<f64>().ok().filter(|number| number.is_finite())?;
         let whole = (number.trunc() as i128).checked_mul(BILLION)?;
@@ -44,7 +45,12 @@ impl Time {
         let hhmm: i16 = format!("{:0<5}", zone.replace(':', "")).parse().ok()?;
         let offset_minutes = i128::from(hhmm / 100 * 60 + hhmm % 100);
 
-        let local = humantime::parse_rfc3339_weak(&local.trim_end().replace(',', ".")).ok()?;
+        let mut local = local.trim_end_matches([' ', 'Z']).replace(',', ".");
+        // Java omits the seconds if they are 0.
+        if local.len() == "2024-03-01T10:00".len() {
+            local += ":00";
+        }
+        let local = humantime::parse_rfc3339_weak(&local).ok()?;
         let local_ns = i128::try_from(local.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()?;
         Some(Time((local_ns - offset_minutes * 60 * BILLION) * BILLION))
     }
