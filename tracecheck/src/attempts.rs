@@ -166,7 +166,8 @@ impl Attempts {
         }
 
         let ending = attempt.ending_shown_by(record);
-        if ending == Some(Ending::GaveUp) {
+        // The step may be a timeout, even if its state is a follower's that asks for pre-votes.
+        if matches!(record.event, Event::ProposalRejected { term, .. } if term == attempt.term) {
             progress.rejected_ns = Some(record.t_ns);
         }
         match (ending, progress.threatening_input) {

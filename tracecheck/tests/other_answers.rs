@@ -6,7 +6,7 @@ use crate::reduced_answers::page_data;
 use crate::script::{Script, done, op, put, s};
 use serde_json::{Value, json};
 use tracecheck::describe_faults;
-use tracecheck::schema::{Action, Event, GroupId, Kind, Node};
+use tracecheck::schema::{Action, Event, GroupId, Kind, Node, Role};
 
 /// Returns the run as another recorder writes it, with a time for each record.
 fn of_other_recorder(script: &Script) -> Script {
@@ -49,6 +49,21 @@ fn a_rejected_proposal_ends_its_attempt() {
         &ask(&without_states(&of_other_recorder(&script)), "elections", &["--node", "s3"]),
         &["term 1: timed out", "term 2: became a follower after a RequestVote RPC from s1"],
     );
+}
+
+#[test]
+fn a_candidate_that_asks_for_pre_votes_as_a_follower_has_timed_out() {
+    let mut script = Script::started(3);
+    script.campaign(1, 1).set(1, |state| state.role = Role::Follower);
+    script.record(1, Event::ProposalRejected { server_id: s(1), term: 1 }).timeout(1);
+    script.record(1, Event::PreVoteRequest { server_id: s(1), term: 2 });
+    assert_says(&ask(&of_other_recorder(&script), "elections", &[]), &["term 1: timed out"]);
+}
+
+#[test]
+fn an_outage_may_begin_after_the_last_record() {
+    let script = without_states(&Script::with_killed_leader(true).on_real_clocks());
+    assert_says(&ask(&script, "summary", &[]), &["s1: down (", "it may have begun later"]);
 }
 
 #[test]

@@ -131,6 +131,9 @@ fn claims_about_operations(run: &Run) -> Vec<String> {
     for op in inquiry.operations() {
         let answer = inquiry.operation(op).expect("the trace mentions it");
         let sentences = answer.conclusion.trim_end_matches('.').split(". ");
+        // These only quote a server's record, in place of a Return that is not recorded.
+        let sentences =
+            sentences.filter(|it| !it.contains("responded after") && !it.contains("executed it"));
         claims.extend(sentences.map(|sentence| format!("{op}: {sentence}")));
         for line in &answer.lines {
             let role = line.text.split_once(", receives it");

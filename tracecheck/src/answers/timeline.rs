@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Event, GroupId, KvOutcome, Node, Op, Server, Term};
 
 const NO_START: &str = "it may have begun earlier";
+const LATER_START: &str = "it may have begun later";
 const NO_END: &str = "it may have ended without a record";
 
 /// What a bar stands for.
@@ -179,7 +180,13 @@ impl Inquiry<'_> {
                     Fault::Paused => self.records_all(Action::Resume),
                     Fault::Cut => self.records_all(Action::Heal),
                 };
-            let caveat = if has_known_end { None } else { Some(NO_END) };
+            // An outage counts from the server's last record, and other recorders write few.
+            let is_estimate = !self.header.is_from_kit()
+                && period.fault == Fault::Down
+                && period.to.is_some()
+                && self.records[period.from].server() == Some(period.server);
+            let caveat =
+                if has_known_end { is_estimate.then_some(LATER_START) } else { Some(NO_END) };
             bars.push(Bar { to: period.to, caveat, server: Some(period.server), ..bar });
         }
         for nemesis::Period { from, to, label } in nemesis::periods(self.records) {

@@ -17,9 +17,6 @@ use tracecheck_schema::{Action, Event, Header, KitEvent, Node, Record, Server, S
 /// record can justify them.
 const SELF_CONTAINED_RULES: [&str; 3] = ["E3", "E6", "L7"];
 
-/// The line of a file's first record, which follows the header.
-const FIRST_RECORD_LINE: u64 = 2;
-
 /// The option of the commands that judge traces.
 #[derive(clap::Args, Default)]
 pub struct Waivers {
@@ -84,12 +81,7 @@ pub struct Checked {
 impl Checker {
     /// Creates a checker for the file `path`, or for merged files of which it is one.
     /// `declared` is the header's list of events.
-    pub fn new(
-        header: &Header,
-        declared: Option<&[Action]>,
-        path: &str,
-        is_merged: bool,
-    ) -> Checker {
+    fn new(header: &Header, declared: Option<&[Action]>, path: &str, is_merged: bool) -> Checker {
         let mut judge = if is_merged { Offline::merging(header) } else { Offline::new(header) };
         if declared.is_some() || !header.is_from_kit() {
             judge = judge.for_other_recorder(declared);
@@ -100,7 +92,7 @@ impl Checker {
             is_from_kit: header.is_from_kit(),
             servers: header.servers.clone(),
             voters: header.voters.clone(),
-            first_locations: BTreeSet::from([FIRST_RECORD_LINE]),
+            first_locations: BTreeSet::new(),
             order_doubt: None,
             files_argument: path.to_owned(),
             record_count: 0,

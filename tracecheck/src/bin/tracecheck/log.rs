@@ -41,7 +41,7 @@ pub(crate) struct Args {
     /// Stop at this time.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     to: Option<u64>,
-    /// Include heartbeats (empty AppendEntries) and their messages.
+    /// Include heartbeats (empty AppendEntries), and the messages of all AppendEntries RPCs.
     #[arg(long)]
     all: bool,
 }
