@@ -17,9 +17,6 @@ use tracecheck_schema::{Action, Event, Header, KitEvent, Node, Record, Server, S
 /// record can justify them.
 const SELF_CONTAINED_RULES: [&str; 3] = ["E3", "E6", "L7"];
 
-/// The line of a file's first record, which follows the header.
-const FIRST_RECORD_LINE: u64 = 2;
-
 /// The option of the commands that judge traces.
 #[derive(clap::Args, Default)]
 pub struct Waivers {
@@ -84,12 +81,7 @@ pub struct Checked {
 impl Checker {
     /// Creates a checker for the file `path`, or for merged files of which it is one.
     /// `declared` is the header's list of events.
-    pub fn new(
-        header: &Header,
-        declared: Option<&[Action]>,
-        path: &str,
-        is_merged: bool,
-    ) -> Checker {
+    fn new(header: &Header, declared: Option<&[Action]>, path: &str, is_merged: bool) -> Checker {
         let mut judge = if is_merged { Offline::merging(header) } else { Offline::new(header) };
         if declared.is_some() || !header.is_from_kit() {
             judge = judge.for_other_recorder(declared);
@@ -100,7 +92,7 @@ impl Checker {
             is_from_kit: header.is_from_kit(),
             servers: header.servers.clone(),
             voters: header.voters.clone(),
-            first_locations: BTreeSet::from([FIRST_RECORD_LINE]),
+            first_locations: BTreeSet::new(),
             order_doubt: None,
             files_argument: path.to_owned(),
             record_count: 0,
@@ -126,24 +118,14 @@ impl Checker {
     ) -> Result<Checker, InputError> {
         waivers::check_allowed(header, &option.waive)
             .map_err(|error| (format!("{}: {error}", input::name(path)), Status::Unreadable))?;
-        let checker =
-            Checker::new(header, files.declared_events().as_deref(), path, files.is_merged())
-                .waiving(&files.waived)
-                .waiving(&option.waive)
-                .doubting(files.order_doubt.clone());
-        Ok(Checker { first_locations: files.first_locations(), ..checker })
-    }
-
-    pub(crate) fn waiving(mut self, rules: &[&'static RuleInfo]) -> Checker {
-        for rule in rules {
-            self.judge = self.judge.waiving(rule);
+        let mut checker =
+            Checker::new(header, files.declared_events().as_deref(), path, files.is_merged());
+        for rule in files.waived.iter().chain(&option.waive) {
+            checker.judge = checker.judge.waiving(rule);
         }
-        self
-    }
-
-    /// If there is a doubt about the records' order, violations that depend on it become unknown.
-    pub(crate) fn doubting(self, order_doubt: Option<String>) -> Checker {
-        Checker { order_doubt, ..self }
+        checker.order_doubt.clone_from(&files.order_doubt);
+        checker.first_locations = files.first_locations();
+        Ok(checker)
     }
 
     /// Adds the record that was read from this location.

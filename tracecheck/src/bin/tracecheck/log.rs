@@ -41,7 +41,7 @@ pub(crate) struct Args {
     /// Stop at this time.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     to: Option<u64>,
-    /// Include heartbeats (empty AppendEntries) and their messages.
+    /// Include heartbeats (empty AppendEntries), and the messages of all AppendEntries RPCs.
     #[arg(long)]
     all: bool,
 }
@@ -260,7 +260,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     }
     if filter.hidden_heartbeats > 0 {
         out.line(&format!(
-            "({} heartbeat records are hidden; use --all to show them)",
+            "({} heartbeat and AppendEntries RPC records are hidden; use --all to show them)",
             filter.hidden_heartbeats
         ))?;
     }
