@@ -37,9 +37,9 @@ const CHUNK_BYTES: usize = 64 << 10;
 const SMALL_RESPONSE_BYTES: usize = 4 << 10;
 /// How long a caller may leave a chunk unread while other reads wait for memory.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// A watch's response in JSON up to this size needs no reserved memory. A single event can be as
-/// large.
-const UNRESERVED_LINE_BYTES: usize = 4 << 20;
+/// A watch's response in JSON up to this size needs no reserved memory. Every watcher may hold a
+/// few of them.
+const UNRESERVED_LINE_BYTES: usize = 256 << 10;
 /// How long a larger one waits for memory before it is sent in several chunks.
 const RESERVATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The approximate size of the field names and numbers of an event in JSON.
@@ -547,9 +547,9 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         length: usize,
         with_previous: bool,
     ) -> Result<(), Status> {
-        // Reserve memory for a large line. Base64 adds a third.
+        // Reserve memory for a large line, unless it cannot be split anyway. Base64 adds a third.
         let line_bytes = length / 3 * 4 + events.len() * JSON_EVENT_BYTES;
-        let is_large = line_bytes > UNRESERVED_LINE_BYTES;
+        let is_large = line_bytes > UNRESERVED_LINE_BYTES && events.len() > 1;
         let permit = if is_large { self.reserve_line(line_bytes).await } else { None };
         let must_split = is_large && permit.is_none();
         if must_split {
