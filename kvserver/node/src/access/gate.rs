@@ -4,6 +4,7 @@
 //! The matches name every call, so that a new one cannot be forgotten.
 
 use crate::access::session::Session;
+use crate::access::usage::Usage;
 use kv_cluster::protocol::{NodeRpcRequest, NodeRpcResponse, StoreResult};
 use kv_http::metrics::{RequestKind, RequestOutcome};
 use kv_store::{Command, Operation};
@@ -17,12 +18,17 @@ use tracing::Instrument;
 #[derive(Clone)]
 pub(crate) struct Gate<S> {
     session: Session,
+    usage: Usage,
     service: S,
 }
 
 impl<S> Gate<S> {
-    pub(crate) fn new(session: Session, serve: impl FnOnce(Session) -> S) -> Gate<S> {
-        Gate { service: serve(session.clone()), session }
+    pub(crate) fn new(
+        session: Session,
+        usage: &Usage,
+        serve: impl FnOnce(Session) -> S,
+    ) -> Gate<S> {
+        Gate { service: serve(session.clone()), session, usage: usage.clone() }
     }
 }
 
@@ -31,6 +37,7 @@ impl<S: Serve<Req: HasKind, Resp: HasOutcome>> Serve for Gate<S> {
     type Resp = S::Resp;
 
     async fn serve(self, context: Context, request: S::Req) -> Result<S::Resp, ServerError> {
+        let _call = self.usage.begin_call();
         let ticket = request.kind().map(|kind| self.session.begin_request(kind));
         let span = tracing::debug_span!("request", method = request.name());
         let response = self.service.serve(context, request).instrument(span).await;

@@ -24,3 +24,4 @@ mod revocation;
 mod rpc;
 pub(crate) mod session;
 mod tokens;
+pub(crate) mod usage;

@@ -5,6 +5,7 @@
 //! add the handlers themselves as further methods.
 
 use crate::access::session::Session;
+use crate::access::usage::{OpenCall, Usage};
 use crate::etcd::messages::ResponseHeader;
 use crate::etcd::status::Status;
 use crate::replication::Replica;
@@ -77,11 +78,14 @@ pub(crate) struct ServerContext {
     pub(crate) session: Session,
     pub(crate) shared: Rc<Shared>,
     pub(crate) connection: Rc<ConnectionLimits>,
+    /// Set in the context of a request.
+    pub(crate) call: Option<OpenCall>,
 }
 
 /// Limits the memory that one connection can tie up. A client may send many calls without reading
 /// the responses, which would otherwise pile up in the server.
 pub(crate) struct ConnectionLimits {
+    pub(crate) usage: Usage,
     /// Each call that may return many pairs holds a permit from before it reads the store until its
     /// response has been handed to the connection.
     pub(crate) range_permits: Semaphore,
@@ -161,7 +165,8 @@ impl ServerContext {
 
     /// Returns the context for one request. If its headers contain a token or a password, the
     /// request runs with these credentials instead of the connection's identity.
-    pub(crate) fn for_request(self, headers: &http::HeaderMap) -> Self {
+    pub(crate) fn for_request(mut self, headers: &http::HeaderMap) -> Self {
+        self.call = Some(self.connection.usage.begin_call());
         let Some(header) = headers.get(TOKEN).or_else(|| headers.get(http::header::AUTHORIZATION))
         else {
             return self;

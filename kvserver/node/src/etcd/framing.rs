@@ -223,7 +223,10 @@ impl RequestStream for Body<'_> {
     async fn single_message<M: Message + Default + DeserializeOwned>(
         &mut self,
     ) -> Result<M, Status> {
-        self.next().await?.ok_or_else(|| malformed_error("the request contains no message"))
+        let message = self.next().await?;
+        // The buffer shares the message's memory, and would keep it while the call waits.
+        self.buffer = BytesMut::new();
+        message.ok_or_else(|| malformed_error("the request contains no message"))
     }
 }
 

@@ -49,10 +49,8 @@ pub(crate) type Body = BoxBody<Bytes, Infallible>;
 pub(crate) async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
     ctx: ServerContext,
-    on_request: impl Fn(),
 ) -> io::Result<()> {
     let service = hyper::service::service_fn(|request| {
-        on_request();
         let ctx = ctx.clone();
         async move { Ok::<_, Infallible>(handle(ctx, request).await) }
     });

@@ -68,7 +68,6 @@ const MORE_FOLLOWS: bool = false;
 pub(crate) async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     ctx: ServerContext,
-    on_request: impl Fn(),
 ) -> io::Result<()> {
     let mut connection = h2::server::Builder::new()
         .initial_window_size(WINDOW_BYTES)
@@ -96,7 +95,6 @@ pub(crate) async fn serve(
 
         let Some(accepted) = accepted else { return Ok(()) };
         let (request, respond) = accepted.map_err(io::Error::other)?;
-        on_request();
         // Boxed, because spawning and finishing a task copy its future several times.
         tokio::task::spawn_local(Box::pin(handle(ctx.clone(), request, respond)));
     }

@@ -53,14 +53,19 @@ impl ServerContext {
             .await
     }
 
-    pub(crate) async fn put(&self, put: &PutRequest) -> Result<PutResponse, Status> {
-        let answer = match self.execute_operation(put.operation()?).await {
+    pub(crate) async fn put(&self, put: PutRequest) -> Result<PutResponse, Status> {
+        let operation = put.operation()?;
+        let lease = put.lease;
+        // The operation is a copy, and may have to wait.
+        drop(put);
+
+        let answer = match self.execute_operation(operation).await {
             // If both the key and the lease are missing, etcd reports the missing key inside a
             // transaction, and the missing lease otherwise.
             Err(error)
                 if error == CommandError::NothingToKeep.into()
-                    && put.lease != 0
-                    && self.with_store(|store| store.lease_ttl(put.lease))?.is_none() =>
+                    && lease != 0
+                    && self.with_store(|store| store.lease_ttl(lease))?.is_none() =>
             {
                 return Err(CommandError::NoLease.into());
             }
@@ -86,11 +91,15 @@ impl ServerContext {
 
     pub(crate) async fn transact(
         &self,
-        txn: &TxnRequest,
+        txn: TxnRequest,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
         let operation = txn.operation()?;
-        if operation.only_reads() && is_serializable(txn) {
+        let is_local = operation.only_reads() && is_serializable(&txn);
+        // The operation is a copy, and may have to wait.
+        drop(txn);
+
+        if is_local {
             let is_scan = true;
             return self.respond(is_scan, Box::pin(self.read_locally(operation)), responses).await;
         }

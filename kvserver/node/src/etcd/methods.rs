@@ -247,7 +247,7 @@ async fn dispatch(
             ctx.range(&requests.single_message().await?, responses).await
         }
         ("etcdserverpb.KV", "Put") => {
-            unary(requests, responses, async |put| ctx.put(&put).await).await
+            unary(requests, responses, async |put| ctx.put(put).await).await
         }
         ("etcdserverpb.KV", "DeleteRange") => {
             ctx.delete(&requests.single_message().await?, responses).await
@@ -259,7 +259,7 @@ async fn dispatch(
             {
                 ticket.kind = RequestKind::TxnRead;
             }
-            ctx.transact(&txn, responses).await
+            ctx.transact(txn, responses).await
         }
         // Boxed, because every call would otherwise be as large as the largest one, and is copied
         // several times.

@@ -44,6 +44,7 @@ pub(crate) use snapshot::KEEP_REVISION;
 pub use snapshot::{EtcdSnapshot, is_etcd_snapshot};
 
 use crate::access::session::{MAX_RANGES, Session};
+use crate::access::usage::Usage;
 use authority::{AuthorityRepair, PREFACE};
 use context::{ConnectionLimits, ServerContext, Shared};
 use futures::FutureExt;
@@ -65,6 +66,10 @@ use xxhash_rust::xxh3::xxh3_64;
 const MAX_SCANS: usize = 2;
 /// The maximum number of large answers that are being sent on one connection.
 const MAX_SENDERS: usize = 16;
+
+/// How much a connection reads before its calls get a turn to admit or refuse the data. Otherwise
+/// h2 would first buffer everything that all clients have sent.
+const READ_TURN_BYTES: usize = 16 << 10;
 
 /// How long a connection that has sent nothing may delay a shutdown.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
@@ -99,7 +104,7 @@ impl EtcdServer {
         self,
         session: Session,
         mut stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-        on_request: impl Fn(),
+        usage: Usage,
     ) -> io::Result<()> {
         // Read until the bytes either are HTTP/2's preface, or differ from it.
         let mut prefix = Vec::with_capacity(PREFACE.len());
@@ -120,31 +125,34 @@ impl EtcdServer {
         reject_tls(&prefix)?;
 
         let connection = Rc::new(ConnectionLimits {
+            usage,
             range_permits: Semaphore::new(MAX_RANGES),
             send_permits: Semaphore::new(MAX_SENDERS).into(),
         });
-        let ctx = ServerContext { session, shared: self.0, connection };
+        let ctx = ServerContext { session, shared: self.0, connection, call: None };
         let stream = PrefixedStream::new(prefix, stream);
         if stream.prefix == PREFACE {
-            grpc::serve(stream, ctx, on_request).await
+            grpc::serve(stream, ctx).await
         } else {
-            gateway::serve(stream, ctx, on_request).await
+            gateway::serve(stream, ctx).await
         }
     }
 }
 
-/// A stream whose first bytes have already been read.
+/// A stream whose first bytes have already been read, and which takes turns with other tasks.
 struct PrefixedStream<S> {
     prefix: Vec<u8>,
     stream: S,
     /// Set for HTTP/2.
     repair: Option<AuthorityRepair>,
+    /// The bytes that have been read since the stream last had to wait.
+    turn_bytes: usize,
 }
 
 impl<S> PrefixedStream<S> {
     fn new(prefix: Vec<u8>, stream: S) -> Self {
         let repair = if prefix == PREFACE { Some(AuthorityRepair::default()) } else { None };
-        PrefixedStream { prefix, stream, repair }
+        PrefixedStream { prefix, stream, repair, turn_bytes: 0 }
     }
 }
 
@@ -154,9 +162,16 @@ impl<S: AsyncRead + Unpin> AsyncRead for PrefixedStream<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if self.turn_bytes >= READ_TURN_BYTES {
+            self.turn_bytes = 0;
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         if self.prefix.is_empty() {
             let start = buffer.filled().len();
             let result = Pin::new(&mut self.stream).poll_read(context, buffer);
+            let length = buffer.filled().len() - start;
+            self.turn_bytes = if result.is_ready() { self.turn_bytes + length } else { 0 };
             if let Some(repair) = &mut self.repair {
                 repair.repair(&mut buffer.filled_mut()[start..]);
             }

@@ -13,6 +13,7 @@
 //! - With TLS, no request from another server is read once it has been removed.
 
 use crate::access::session::ClientVersion;
+use crate::access::usage::Usage;
 use crate::network::clients::{Clients, ConnectionHandler};
 use crate::network::connection_limit::Slot;
 use crate::peers::address_book::Stage;
@@ -239,7 +240,8 @@ impl Acceptor {
         address: SocketAddr,
         slot: Slot,
     ) -> io::Result<()> {
-        let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket, address)).await;
+        let admitted =
+            tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket, address, &slot.usage)).await;
         let admitted =
             admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
         let Some(AdmittedConnection {
@@ -256,7 +258,7 @@ impl Acceptor {
         // The cluster's servers have reserved file descriptors, so the limit does not apply to them.
         match hello.from {
             Node::Server(server) if self.admission.address_book.is_known(server) => drop(slot),
-            _ => slot.mark_used(),
+            _ => slot.usage.mark_used(),
         }
 
         if peer_status == PeerStatus::Applicant {
@@ -328,6 +330,7 @@ impl Acceptor {
         &self,
         socket: Box<dyn Stream>,
         address: SocketAddr,
+        usage: &Usage,
     ) -> io::Result<Option<AdmittedConnection>> {
         let address = Some(address);
         let (mut stream, certificate) = self.accept_tls(socket, address).await?;
@@ -377,7 +380,7 @@ impl Acceptor {
         // Welcome a client that asks for an ID with a reservation, if this server is ready.
         if wants_client_id
             && let Some((reservation, handler)) =
-                self.services.clients.reserve(client.clone(), &extension)
+                self.services.clients.reserve(client.clone(), &extension, usage)
         {
             let reply = Reply { answer: Ok(self.welcome()), extension: reservation };
             handshake::reply(&mut *stream, reply).await?;
@@ -400,7 +403,7 @@ impl Acceptor {
             self.last_refusals.borrow_mut().remove(&server);
             None
         } else {
-            Some(self.services.clients.handler(client, version, hello.purpose))
+            Some(self.services.clients.handler(client, version, hello.purpose, usage))
         };
         Ok(Some(AdmittedConnection { stream, hello, certificate, peer_status, client_handler }))
     }

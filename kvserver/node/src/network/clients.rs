@@ -4,6 +4,7 @@
 
 use crate::access::gate::Gate;
 use crate::access::session::{ClientVersion, Sessions};
+use crate::access::usage::Usage;
 use crate::requests::message_size::MAX_MESSAGE_BYTES;
 use kv_cluster::auth::Client;
 use kv_cluster::handshake::Purpose;
@@ -47,14 +48,17 @@ impl Clients {
         client: Client,
         version: ClientVersion,
         purpose: Purpose,
+        usage: &Usage,
     ) -> ConnectionHandler {
         let session = self.sessions.open_with_version(client, version);
         match purpose {
             Purpose::Kv => handler(
                 &*self.host,
-                Gate::new(session, |session| KvService::new(self.host.clone(), session).serve()),
+                Gate::new(session, usage, |session| {
+                    KvService::new(self.host.clone(), session).serve()
+                }),
             ),
-            _ => handler(&*self.host, Gate::new(session, NodeRpc::serve)),
+            _ => handler(&*self.host, Gate::new(session, usage, NodeRpc::serve)),
         }
     }
 
@@ -68,6 +72,7 @@ impl Clients {
         &self,
         client: Client,
         extension: &[u8],
+        usage: &Usage,
     ) -> Option<(Vec<u8>, ConnectionHandler)> {
         let session = self.sessions.open(client);
         let is_traced = extension.ends_with(trace::REQUEST);
@@ -76,6 +81,6 @@ impl Clients {
             let node = &self.sessions.node;
             reply.extend(trace::encode_header(node.admission.trace_header(&node.settings.cluster)));
         }
-        Some((reply, handler(&*self.host, Gate::new(session, NodeRpc::serve))))
+        Some((reply, handler(&*self.host, Gate::new(session, usage, NodeRpc::serve))))
     }
 }

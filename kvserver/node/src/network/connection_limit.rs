@@ -2,13 +2,15 @@
 //! snapshots and other servers need.
 //!
 //! Three quarters of the slots are for *established* clients: the oldest ones that have sent a
-//! request. They are never closed. At the limit, a new connection replaces the oldest of the others,
-//! so that servers and health checks get through even if a client leaks connections.
+//! request. At the limit, a new connection replaces the oldest of the others, so that servers and
+//! health checks get through even if a client leaks connections. If that one has a call in
+//! progress, such as a watch, it takes the place of the newest idle established one instead.
 
+use crate::access::usage::Usage;
 use futures::future::{AbortHandle, abortable};
 use kv_cluster::tls::warn_limited;
 use labrpc::LocalBoxFuture;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::{pending, poll_fn};
 use std::io;
@@ -34,7 +36,7 @@ struct Table {
 }
 
 struct Connection {
-    is_used: Rc<Cell<bool>>,
+    usage: Usage,
     handler: Weak<RefCell<Handler>>,
     task: AbortHandle,
 }
@@ -52,15 +54,8 @@ impl Connection {
 /// Counts a connection. Once this is dropped, the connection is neither counted nor replaced.
 pub(crate) struct Slot {
     id: u64,
-    is_used: Rc<Cell<bool>>,
+    pub(crate) usage: Usage,
     table: Rc<RefCell<Table>>,
-}
-
-impl Slot {
-    /// Records that the client has sent a request.
-    pub(crate) fn mark_used(&self) {
-        self.is_used.set(true);
-    }
 }
 
 impl Drop for Slot {
@@ -85,8 +80,8 @@ impl ConnectionLimit {
         }
 
         let id = self.table.borrow().next_id;
-        let is_used = Rc::new(Cell::new(false));
-        let slot = Slot { id, is_used: is_used.clone(), table: self.table.clone() };
+        let usage = Usage::default();
+        let slot = Slot { id, usage: usage.clone(), table: self.table.clone() };
         let shared = Rc::new(RefCell::new(serve(slot)));
         let handler = Rc::downgrade(&shared);
         let (serving, task) =
@@ -94,7 +89,7 @@ impl ConnectionLimit {
 
         let mut table = self.table.borrow_mut();
         table.next_id += 1;
-        table.others.insert(id, Connection { is_used, handler, task });
+        table.others.insert(id, Connection { usage, handler, task });
         Box::pin(async { serving.await.unwrap_or(Ok(())) })
     }
 
@@ -106,10 +101,15 @@ impl ConnectionLimit {
         }
         loop {
             let (id, connection) = table.others.pop_first()?;
-            if !connection.is_used.get() || table.established.len() >= self.limit * 3 / 4 {
+            if !connection.usage.is_used() {
                 return Some(connection);
             }
             table.established.insert(id, connection);
+            if table.established.len() > self.limit * 3 / 4 {
+                let newest_idle = table.established.iter().rfind(|(_, it)| it.usage.is_idle());
+                let replaced = newest_idle.map_or(id, |(idle_id, _)| *idle_id);
+                return table.established.remove(&replaced);
+            }
         }
     }
 }

@@ -60,12 +60,12 @@ async fn serve_connection(
     let engine = &sessions.node.router.engine;
     let metrics = &engine.meter.metrics;
     let traffic = metrics.etcd.clients.clone();
-    let on_request = || slot.mark_used();
+    let usage = slot.usage.clone();
 
     // Without TLS, there is no handshake.
     let Some(tls) = &sessions.node.admission.tls else {
         let session = sessions.open(Client { address, channel: Channel::Plain, credentials: None });
-        return server.serve(session, CountingStream { stream: socket, traffic }, on_request).await;
+        return server.serve(session, CountingStream { stream: socket, traffic }, usage).await;
     };
 
     // Perform the TLS handshake. While authentication is enabled, a client may log in instead of
@@ -84,7 +84,7 @@ async fn serve_connection(
     let channel = PeerCertificate::channel(certificate.as_ref());
     let session = sessions.open(Client { address, channel, credentials: None });
     tokio::select! {
-        ended = server.serve(session, CountingStream { stream, traffic }, on_request) => ended,
+        ended = server.serve(session, CountingStream { stream, traffic }, usage) => ended,
         () = Trust::new(tls, certificate).ended_with(tokio::time::sleep) => Ok(()),
     }
 }

@@ -42,6 +42,8 @@ pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_WAIT: Duration = Duration::from_secs(10);
 /// How long a write waits for the memory of earlier ones.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How much unused memory the entry of a waiting write may keep.
+const MAX_SPARE_BYTES: usize = 1 << 10;
 /// The maximum number of waiting requests.
 const MAX_PENDING_REQUESTS: usize = 10_000;
 /// The delay between attempts to get a read to the leader.
@@ -205,7 +207,11 @@ impl StoreServer {
     fn encode_request(&self, caller: &Caller, entry: Entry) -> Vec<u8> {
         let includes_caller =
             *caller != Caller::Anonymous && self.with_store(|store| store.auth().is_used());
-        encode(&if includes_caller { Entry::As(caller.clone(), Box::new(entry)) } else { entry })
+        let entry =
+            if includes_caller { Entry::As(caller.clone(), Box::new(entry)) } else { entry };
+        let bytes = encode(&entry);
+        // Free the spare capacity, which the allocator may keep after `shrink_to_fit`.
+        if bytes.capacity() - bytes.len() > MAX_SPARE_BYTES { bytes.to_vec() } else { bytes }
     }
 
     fn reserve_slot(&self) -> Option<RequestSlot> {
@@ -216,7 +222,7 @@ impl StoreServer {
     }
 
     /// Waits for the memory to propose an entry. Returns `None` if the queue is full or too slow.
-    async fn reserve_bytes(&self, entry: &mut Vec<u8>) -> Option<SemaphorePermit<'_>> {
+    async fn reserve_bytes(&self, entry: &[u8]) -> Option<SemaphorePermit<'_>> {
         let bytes = self.capacity.queue_bytes.min(entry.len() as u64) as u32;
         // This fails while others are waiting, so it overtakes nobody.
         if let Ok(permit) = self.write_memory.try_acquire_many(bytes) {
@@ -225,8 +231,6 @@ impl StoreServer {
 
         let limit = self.capacity.max_waiting_bytes();
         let _place = RequestSlot::reserve(&self.capacity.waiting_bytes, entry.len(), limit)?;
-        // Free the spare capacity, which the allocator may keep after `shrink_to_fit`.
-        *entry = entry.to_vec();
         let deadline = self.host.now() + QUEUE_TIMEOUT;
         Box::pin(until(&*self.host, deadline, self.write_memory.acquire_many(bytes))).await?.ok()
     }
@@ -474,7 +478,7 @@ impl StoreServer {
             _ => ResultMemory::default(),
         };
 
-        let mut entry = self.encode_request(caller, Entry::Command(command));
+        let entry = self.encode_request(caller, Entry::Command(command));
         if entry.len() > MAX_REQUEST_BYTES {
             return Err(protocol::NodeError::TooLarge(format!(
                 "the request is {} bytes, but the limit is {MAX_REQUEST_BYTES}; split it",
@@ -482,7 +486,7 @@ impl StoreServer {
             )));
         }
 
-        let _bytes = self.reserve_bytes(&mut entry).await.ok_or(protocol::NodeError::Busy)?;
+        let _bytes = self.reserve_bytes(&entry).await.ok_or(protocol::NodeError::Busy)?;
         let now = self.host.now();
         let executor = memory.executor.take();
         match self
@@ -569,8 +573,8 @@ impl StoreServer {
         entry: Entry,
         timeout: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
-        let mut entry = self.encode_request(caller, entry);
-        let _bytes = self.reserve_bytes(&mut entry).await?;
+        let entry = self.encode_request(caller, entry);
+        let _bytes = self.reserve_bytes(&entry).await?;
         let now = self.host.now();
         let result =
             self.replica.execute_with(&entry, None, now + LEADER_TIMEOUT, now + timeout).await;

@@ -2,6 +2,7 @@
 
 use super::Servers;
 use super::limits::{execute, write};
+use kv_node::etcd::messages::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use kv_store::{Command, Delete, Keys, Operation};
 use labrpc::context;
 use labrpc::tcp::Stream;
@@ -13,6 +14,7 @@ use tokio::time::sleep;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(2, leaked_connections_shut_out_neither_clients_nor_servers),
+    case!(1, idle_connections_are_closed_before_those_with_a_call),
     case!(1, each_watch_response_is_one_chunk),
 ];
 
@@ -86,6 +88,38 @@ async fn leaked_connections_shut_out_neither_clients_nor_servers(servers: &Serve
         open += usize::from(gateway.is_served().await);
     }
     assert_eq!(open, LIMIT - 2);
+}
+
+async fn idle_connections_are_closed_before_those_with_a_call(servers: &Servers) {
+    const LIMIT: usize = 16;
+    servers.start_all(|settings| settings.max_connections = LIMIT).await;
+    let mut leaked = Vec::new();
+    let mut leak = async || {
+        for _ in 0..LIMIT {
+            let mut gateway = Gateway::connect(servers).await;
+            assert!(gateway.is_served().await);
+            let node = servers.node(1);
+            node.status(context()).await.expect("a new client is served");
+            leaked.push((gateway, node));
+        }
+    };
+    write(servers, "a", 1).await.expect("there is a leader");
+    leak().await;
+
+    let mut watch = Gateway::connect(servers).await;
+    assert!(watch.post("watch", r#"{"create_request":{"key":"YQ=="}}"#).await);
+    let grpc = servers.etcd(1).await;
+    let mut keep_alive = grpc.open("etcdserverpb.Lease/LeaseKeepAlive").await;
+    let node = servers.node(1);
+    let (events, ()) = tokio::join!(node.events(context(), Keys::all(), None, 4_000), async {
+        leak().await;
+        write(servers, "a", 1).await.expect("there is a leader");
+    });
+
+    assert!(matches!(events, Ok(Ok(Ok(_)))));
+    assert_eq!([watch.next_events().await, watch.next_events().await], [0, 1]);
+    keep_alive.send_message(&LeaseKeepAliveRequest::default());
+    keep_alive.next::<LeaseKeepAliveResponse>().await.expect("the stream is open");
 }
 
 async fn each_watch_response_is_one_chunk(servers: &Servers) {
