@@ -18,8 +18,8 @@ const MAX_BODY_BYTES: usize = 6 * MAX_REQUEST_BYTES + 1024;
 const SMALL_BODY_BYTES: usize = 64 << 10;
 const MAX_LARGE_BODIES_BYTES: usize = 48 << 20;
 
-/// Returns the memory for large bodies; `quota` is 0 if the server has none. It commits only an
-/// eighth of its quota at a time, and a write takes less memory if it waits here, still unread.
+/// Returns the memory for large bodies; `quota` is 0 if the server has none. It commits only a
+/// part of its quota at a time, and a write takes less memory if it waits here, still unread.
 pub(crate) fn large_bodies_bytes(quota: usize) -> usize {
     let bytes = if quota == 0 { MAX_LARGE_BODIES_BYTES } else { quota / 8 };
     bytes.clamp(2 * MAX_BODY_BYTES, MAX_LARGE_BODIES_BYTES)

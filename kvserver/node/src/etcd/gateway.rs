@@ -187,19 +187,20 @@ where
             continue;
         }
 
-        buffer.put(chunk);
-        if buffer.len() > admitted_length {
-            // A body without a declared length reserves its memory piece by piece.
-            admitted_length = declared_length.max(buffer.len());
+        // A body without a declared length reserves its memory piece by piece.
+        let length = declared_length.max(buffer.len() + chunk.remaining());
+        if length > admitted_length {
+            admitted_length = length;
             drop(upload.take());
             upload = ctx.admit_upload(admitted_length);
-            if upload.is_some() {
-                buffer.reserve_exact(admitted_length - buffer.len());
-            } else {
+            if upload.is_none() {
                 is_refused = true;
                 buffer = Vec::new();
+                continue;
             }
         }
+        buffer.reserve(length - buffer.len());
+        buffer.put(chunk);
     }
     if is_refused { Err(NodeError::Busy.into()) } else { Ok(buffer.into()) }
 }

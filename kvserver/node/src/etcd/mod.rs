@@ -68,8 +68,9 @@ const MAX_SCANS: usize = 2;
 const MAX_SENDERS: usize = 16;
 
 /// How much a connection reads before its calls get a turn to admit or refuse the data. Otherwise
-/// h2 would first buffer everything that all clients have sent.
-const READ_TURN_BYTES: usize = 16 << 10;
+/// h2 would first buffer everything that all clients have sent. At 16 KiB, hyper would double
+/// its buffer.
+const READ_TURN_BYTES: usize = 15 << 10;
 
 /// How long a connection that has sent nothing may delay a shutdown.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
@@ -169,7 +170,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for PrefixedStream<S> {
         }
         if self.prefix.is_empty() {
             let start = buffer.filled().len();
-            let result = Pin::new(&mut self.stream).poll_read(context, buffer);
+            let limit = (READ_TURN_BYTES - self.turn_bytes) as u64;
+            let result = Pin::new(&mut (&mut self.stream).take(limit)).poll_read(context, buffer);
             let length = buffer.filled().len() - start;
             self.turn_bytes = if result.is_ready() { self.turn_bytes + length } else { 0 };
             if let Some(repair) = &mut self.repair {

@@ -38,7 +38,7 @@ pub(crate) struct Capacity {
     metrics: Arc<Metrics>,
     /// This server's memory quota in bytes; `u64::MAX` if it has none.
     quota: u64,
-    /// The limit for the proposed writes, and separately for the uncommitted entries.
+    /// The limit for the uncommitted entries.
     pub(crate) queue_bytes: u64,
     /// The size of the requests that are still arriving, or wait until they can be proposed.
     pub(crate) waiting_bytes: Rc<Cell<usize>>,
@@ -131,6 +131,11 @@ impl Capacity {
     pub(crate) fn spare_bytes(&self, bytes: u64) -> u64 {
         let limit = self.quota.saturating_mul(2).saturating_add(self.queue_bytes);
         limit.saturating_sub(bytes)
+    }
+
+    /// Returns the limit for the writes that this server has proposed.
+    pub(crate) fn max_proposed_bytes(&self) -> usize {
+        (self.queue_bytes as usize / 2).max(4 << 20)
     }
 
     /// Returns the limit for `waiting_bytes`. These requests have fewer copies than proposed ones.

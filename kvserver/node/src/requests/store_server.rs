@@ -186,7 +186,7 @@ impl StoreServer {
             leases,
             host: host.clone(),
             pending_count: Rc::default(),
-            write_memory: Rc::new(Semaphore::new(capacity.queue_bytes as usize)),
+            write_memory: Rc::new(Semaphore::new(capacity.max_proposed_bytes())),
             small_results: Rc::new(SmallResults::new(capacity.max_result_bytes)),
             capacity,
             is_stopping: Rc::default(),
@@ -223,7 +223,7 @@ impl StoreServer {
 
     /// Waits for the memory to propose an entry. Returns `None` if the queue is full or too slow.
     async fn reserve_bytes(&self, entry: &[u8]) -> Option<SemaphorePermit<'_>> {
-        let bytes = self.capacity.queue_bytes.min(entry.len() as u64) as u32;
+        let bytes = self.capacity.max_proposed_bytes().min(entry.len()) as u32;
         // This fails while others are waiting, so it overtakes nobody.
         if let Ok(permit) = self.write_memory.try_acquire_many(bytes) {
             return Some(permit);
