@@ -3,7 +3,7 @@
 use crate::error::{StartError, failed_to};
 use crate::membership::join;
 use crate::membership::migration::record_migration;
-use crate::peers::address_book::{AddressBook, InitialCluster};
+use crate::peers::address_book::{ADDRESSES_FILE, AddressBook, InitialCluster};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{StoredCluster, read_cluster, require_snapshot};
 use crate::storage::directory::DataDir;
@@ -130,7 +130,7 @@ pub(crate) fn would_create_cluster(dir: &DataDir, settings: &Settings) -> Result
         .map_err(failed_to("read the cluster information in the data directory"))?;
     if let Some(cluster) = stored_cluster {
         // Only the log knows of the members that were added later.
-        let has_lost_log = !has_log && origin::has_started(dir);
+        let has_lost_log = !has_log && (origin::has_started(dir) || dir.exists(ADDRESSES_FILE));
         return Ok(has_lost_log && cluster.initial_members == [settings.me]);
     }
     if !settings.join.is_empty() || settings.members.len() > 1 {

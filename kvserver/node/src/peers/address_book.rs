@@ -35,7 +35,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
-const ADDRESSES_FILE: &str = "places";
+pub(crate) const ADDRESSES_FILE: &str = "places";
 
 /// The addresses of a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

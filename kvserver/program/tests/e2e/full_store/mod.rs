@@ -5,7 +5,10 @@
 mod requests;
 mod servers;
 
+use futures::future::join_all;
+use kv_node::etcd::messages::{PutRequest, PutResponse};
 use kv_store::Command;
+use kv_testing::{block_on, etcd};
 use requests::{DELETIONS, Expected, REQUESTS, TRANSACTIONS, WATCHES};
 use servers::{Fill, Servers};
 use std::path::PathBuf;
@@ -139,6 +142,33 @@ fn limited_with_many_versions() {
 #[ignore = "requires optimized programs in the directory RAFTLAB_PROGRAMS; .ci/nightly provides them"]
 fn limited_with_one_lease() {
     run_table(Fill::OneLease);
+}
+
+/// Puts 100 kB on each of this many connections at once. Returns how many puts succeeded.
+async fn send_burst(servers: &Servers, connections: usize) -> usize {
+    let mut clients = Vec::new();
+    for _ in 0..connections {
+        clients.push(etcd::Client::connect(servers.cluster.etcd_address(ASKED)).await);
+    }
+    let value = vec![b'x'; 100_000].into();
+    let put = PutRequest { key: "burst".into(), value, ..Default::default() };
+    let calls =
+        clients.iter().map(|client| client.call::<PutResponse>("etcdserverpb.KV/Put", &put));
+    join_all(calls).await.iter().flatten().count()
+}
+
+#[test]
+#[ignore = "requires optimized programs in the directory RAFTLAB_PROGRAMS; .ci/nightly provides them"]
+fn limited_with_bursts_on_many_connections() {
+    let programs = programs("RAFTLAB_PROGRAMS");
+    let servers = Servers::start([(); 3].map(|()| programs.clone()), Some(MEMORY_LIMIT));
+    servers.fill(Fill::LargeValues, 0..130);
+    assert_eq!(block_on(send_burst(&servers, 300)), 300);
+
+    // This burst exceeds the queue, so some of it may be refused.
+    assert!(block_on(send_burst(&servers, 600)) > 0);
+    servers.assert_equal_hashes();
+    servers.finish();
 }
 
 #[test]
