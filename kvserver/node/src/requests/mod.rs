@@ -13,6 +13,7 @@ mod on_behalf;
 pub(crate) mod operations;
 mod quotas;
 mod reads;
+mod result_memory;
 pub(crate) mod results;
 mod retention;
 pub(crate) mod router;

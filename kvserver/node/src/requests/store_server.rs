@@ -17,7 +17,7 @@ use crate::replication::{
 use crate::requests::capacity::Capacity;
 use crate::requests::message_size::check_message_size;
 use crate::requests::node_machine::NodeMachine;
-use crate::requests::results::{ResultMemory, SmallResults};
+use crate::requests::result_memory::{ResultMemory, SmallResults};
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
 use kv_store::auth::{Access, Caller};

@@ -5,7 +5,6 @@ use super::lost_response::start_lossy_proxy;
 use kv_cluster::client::*;
 use kv_testing::Cluster;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -165,7 +164,7 @@ fn code_blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
 /// Runs the page's first example, and compiles the others.
 #[test]
 fn the_rust_examples_work_outside_the_checkout() -> std::io::Result<()> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = testkit::workspace_root();
     let cluster = start_three_servers(|_| {});
     let mut page = fs::read_to_string(root.join("kvserver/manual/rust.md"))?;
     page = page.replace("../raftlab", &root.display().to_string());
