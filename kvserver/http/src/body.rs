@@ -16,6 +16,8 @@ use tokio::sync::OwnedSemaphorePermit;
 const MAX_BODY_BYTES: usize = 6 * MAX_REQUEST_BYTES + 1024;
 /// Bodies of more than this size share [`large_bodies_bytes`], and wait until there is space.
 const SMALL_BODY_BYTES: usize = 64 << 10;
+/// A body that is declared as large already waits after this many bytes.
+const FIRST_BYTES: usize = 4 << 10;
 const MAX_LARGE_BODIES_BYTES: usize = 48 << 20;
 
 /// Returns the memory for large bodies; `quota` is 0 if the server has none. It commits only a
@@ -73,6 +75,9 @@ pub(crate) async fn collect(app: &App, headers: &HeaderMap, body: Body) -> Resul
 
 /// Reads a body into memory. `limit` is its declared length, or else the maximum.
 async fn read_chunks(app: &App, body: Body, limit: usize) -> Result<Bytes, ApiError> {
+    let is_declared_large = SMALL_BODY_BYTES < limit && limit < MAX_BODY_BYTES;
+    let unreserved_bytes = if is_declared_large { FIRST_BYTES } else { SMALL_BODY_BYTES };
+
     let mut buffer = Buffer { bytes: Vec::new(), permit: None };
     let mut chunks = body.into_data_stream();
     while let Some(chunk) = chunks.next().await {
@@ -86,7 +91,7 @@ async fn read_chunks(app: &App, body: Body, limit: usize) -> Result<Bytes, ApiEr
 
         // When the body becomes large, reserve memory for all of it at once, so that two bodies
         // never wait for each other.
-        if length > SMALL_BODY_BYTES && buffer.permit.is_none() {
+        if length > unreserved_bytes && buffer.permit.is_none() {
             buffer.permit = app.large_bodies.clone().acquire_many_owned(limit as u32).await.ok();
             buffer.bytes.reserve_exact(limit - buffer.bytes.len());
         }

@@ -16,7 +16,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
@@ -386,6 +386,10 @@ impl<S> WatchedStream<S> {
     }
 }
 
+/// hyper doubles a connection's buffer whenever a read fills it, and keeps it while the connection
+/// is idle. This keeps it at 16 KiB.
+const MAX_READ_BYTES: u64 = 15 << 10;
+
 impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
@@ -393,7 +397,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let filled = buffer.filled().len();
-        let result = Pin::new(&mut self.stream).poll_read(context, buffer);
+        let result =
+            Pin::new(&mut (&mut self.stream).take(MAX_READ_BYTES)).poll_read(context, buffer);
         if buffer.filled().len() > filled {
             self.connection.record_incoming_data(&buffer.filled()[filled..]);
         }

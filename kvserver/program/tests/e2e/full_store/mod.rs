@@ -167,6 +167,16 @@ fn limited_with_bursts_on_many_connections() {
 
     // This burst exceeds the queue, so some of it may be refused.
     assert!(block_on(send_burst(&servers, 600)) > 0);
+
+    // The HTTP port lets requests wait unread.
+    let address = servers.cluster.http_address(ASKED);
+    let value = vec![b'x'; 100_000];
+    let put = || testkit::http::Request::new("POST", "/kv/burst").body(&value).send(address);
+    std::thread::scope(|scope| {
+        for _ in 0..600 {
+            scope.spawn(|| put().expect("the server responds"));
+        }
+    });
     servers.assert_equal_hashes();
     servers.finish();
 }
