@@ -2,6 +2,7 @@
 
 use crate::cases::violating_trace;
 use crate::command::{Cli, CliOutput};
+use crate::runs::lose;
 use crate::script::{Script, get, op, passing_trace, s};
 use std::io::Read;
 use std::process::Stdio;
@@ -206,18 +207,35 @@ fn wrong_clocks_are_reported_with_their_line() {
 }
 
 #[test]
+fn log_shows_messages_with_entries() {
+    let cli = Cli::new();
+    let entries = [(1, 1, 11)];
+    let mut script = Script::committed(&entries);
+    script.replicate(1, 2, 1, (0, 0), &entries).append(1, 3, 1, (0, 0), &entries);
+    lose(&mut script, Some(Kind::AppendRequest), 1, 3);
+    cli.file("entries", script.text());
+    script.replicate(1, 2, 1, (0, 0), &[]).append(1, 3, 1, (0, 0), &[]);
+    lose(&mut script, Some(Kind::AppendRequest), 1, 3);
+    cli.file("heartbeats", script.text());
+
+    for (nodes, hidden) in [("s1,s2,s3", 9), ("s2", 3)] {
+        let shown = cli.run(&["log", "--all", "--node", nodes, "entries"]).out;
+        assert_eq!(
+            cli.run(&["log", "--node", nodes, "heartbeats"]).out,
+            format!("{shown}({hidden} heartbeat records are hidden; use --all to show them)\n")
+        );
+    }
+}
+
+#[test]
 fn log_hides_heartbeats() {
     let cli = Cli::new();
-    let path = cli.file("good.jsonl", passing_trace().text());
+    let script = Script::with_leader().append(1, 2, 1, (0, 0), &[]).appended(1, 2, 1).end();
+    let path = cli.file("good.jsonl", script.text());
     let CliOutput { code, out, .. } = cli.run(&["log", &path]);
     assert_eq!(code, 0);
     assert!(out.contains("LEADER t1") && !out.contains("AppendRequest"), "{out}");
-    assert!(
-        out.contains(
-            "(2 heartbeat and AppendEntries RPC records are hidden; use --all to show them)"
-        ),
-        "{out}"
-    );
+    assert!(out.contains("(3 heartbeat records are hidden; use --all to show them)"), "{out}");
     assert!(cli.run(&["log", "--all", &path]).out.contains("← s1 AppendRequest t1"));
     let filtered = cli.run(&["log", "--node", "s2", "--trace", "etrace", &path]).out;
     assert_eq!(filtered, "  seconds s2\n   0.0100 votes for s1 t1\n");

@@ -2,14 +2,15 @@
 
 use crate::Status;
 use crate::files::Files;
+use crate::heartbeats::Heartbeats;
 use crate::output::{Output, print_error};
 use crate::questions::parse_op;
 use crate::trace::read_ahead;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use tracecheck::columns::Table;
 use tracecheck::outages::{Outage, Outages};
 use tracecheck::read::TRACING_KIT;
-use tracecheck::schema::{Event, Header, Index, Kind, Node, Op, Record, Says, Server, Term};
+use tracecheck::schema::{Event, Header, Node, Op, Record, Server, Term};
 use tracecheck::{ColumnOptions, Overwrites, Stopwatch, Subjects, is_rule_declaration, term_of};
 use tracecheck_judge::placement::{Placement, placement};
 
@@ -41,7 +42,7 @@ pub(crate) struct Args {
     /// Stop at this time.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     to: Option<u64>,
-    /// Include heartbeats (empty AppendEntries), and the messages of all AppendEntries RPCs.
+    /// Include heartbeats (empty AppendEntries) and their messages.
     #[arg(long)]
     all: bool,
 }
@@ -56,22 +57,11 @@ pub(crate) fn parse_time(text: &str) -> anyhow::Result<u64> {
     }
 }
 
-/// The contents of an AppendConfirm.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Confirmation {
-    to: Server,
-    term: Term,
-    match_index: Index,
-}
-
 /// Selects the records to show.
 struct Filter<'a> {
     args: &'a Args,
     nodes: BTreeSet<Node>,
-    /// Each server's last acknowledgement, which a heartbeat reply repeats.
-    confirmed: BTreeMap<Node, Confirmation>,
-    /// The last AppendEntry on each link.
-    last_requests: BTreeMap<(Node, Server), Event>,
+    heartbeats: Heartbeats,
     /// The number of heartbeat records that were left out.
     hidden_heartbeats: u64,
     /// Empty unless operations are selected.
@@ -89,8 +79,7 @@ impl<'a> Filter<'a> {
         Filter {
             args,
             nodes: args.node.iter().copied().collect(),
-            confirmed: BTreeMap::new(),
-            last_requests: BTreeMap::new(),
+            heartbeats: Heartbeats::default(),
             hidden_heartbeats: 0,
             subjects: Subjects::default(),
         }
@@ -98,6 +87,7 @@ impl<'a> Filter<'a> {
 
     /// Whether the options select this record. Counts it if it is hidden as a heartbeat.
     fn should_show(&mut self, record: &Record, stopwatch: &Stopwatch) -> bool {
+        let is_heartbeat = self.heartbeats.observe(record);
         let is_selected = self.is_in_family(&record.event)
             && self.is_in_time_range(record, stopwatch)
             && self.is_in_shown_column(record)
@@ -108,7 +98,7 @@ impl<'a> Filter<'a> {
         if !is_selected {
             return false;
         }
-        if !self.args.all && self.is_heartbeat(record) {
+        if !self.args.all && is_heartbeat {
             self.hidden_heartbeats += 1;
             return false;
         }
@@ -162,34 +152,6 @@ impl<'a> Filter<'a> {
 
     fn includes(&self, server: Server) -> bool {
         self.args.node.is_empty() || self.nodes.contains(&server.into())
-    }
-
-    /// Whether a record is part of a heartbeat, judging by it and by earlier acknowledgements.
-    fn is_heartbeat(&mut self, record: &Record) -> bool {
-        match &record.event {
-            // A rejection is news, even if it answers a heartbeat.
-            Event::Send { says: Some(Says::Refused | Says::Differ { .. }), .. }
-            | Event::Recv { says: Some(Says::Refused | Says::Differ { .. }), .. } => false,
-            Event::Send { kind, .. } | Event::Recv { kind, .. } => {
-                matches!(kind, Kind::AppendRequest | Kind::AppendReply)
-            }
-            Event::Lost { kind, .. } => {
-                matches!(kind, Some(Kind::AppendRequest | Kind::AppendReply))
-            }
-            // A request with a nonzero previous index also tells the follower which entries are
-            // committed, unless it repeats the previous one.
-            Event::AppendEntry { to, entries, prev_index, .. } => {
-                let previous =
-                    self.last_requests.insert((record.at.node, *to), record.event.clone());
-                entries.is_empty() && (*prev_index == 0 || previous.as_ref() == Some(&record.event))
-            }
-            &Event::AppendConfirm { to, term, match_index } => {
-                let confirmation = Confirmation { to, term, match_index };
-                let previous = self.confirmed.insert(record.at.node, confirmation);
-                previous == Some(confirmation)
-            }
-            _ => false,
-        }
     }
 }
 
@@ -260,7 +222,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     }
     if filter.hidden_heartbeats > 0 {
         out.line(&format!(
-            "({} heartbeat and AppendEntries RPC records are hidden; use --all to show them)",
+            "({} heartbeat records are hidden; use --all to show them)",
             filter.hidden_heartbeats
         ))?;
     }

@@ -7,6 +7,7 @@
 //! determines the code, in the order 1, 2, 3, 0.
 
 mod explain;
+mod heartbeats;
 mod linearizable;
 mod log;
 mod questions;
