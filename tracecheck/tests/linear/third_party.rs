@@ -130,6 +130,30 @@ fn independent_keys_are_judged_separately() {
 }
 
 #[test]
+fn ambiguous_values_prove_no_violation() {
+    let operation = |f: &str, invoked: &str, returned: &str| {
+        format!(
+            "{{:process 0 :type :invoke :f :{f} :value {invoked}}}\n\
+             {{:process 0 :type :ok :f :{f} :value {returned}}}\n"
+        )
+    };
+    let write = |value| operation("write", value, value);
+    let cas = |values| operation("cas", values, values);
+    let read = |value| operation("read", "nil", value);
+    let stale = write("[1 1]") + &write("[2 2]") + &read("[1 1]");
+    assert_verdicts(&[
+        (&stale, 3, "unless the pairs mean [key value]"),
+        (&stale.replace("nil", "[1 nil]"), 0, "on 2 keys"),
+        (&stale.replace(":f", ":key 0 :f"), 1, ""),
+        (&stale.replace("[2 2]", "[1 2]"), 1, ""),
+        (&stale.replace("[2 2]", "2"), 1, ""),
+        (&(write("[1 1]") + &cas("[[1 1] [2 2]]")), 0, "on 1 key"),
+        (&(cas("[nil [1 1]]") + &cas("[[1 1] [2 2]]") + &read("[2 2]")), 0, "on 1 key"),
+        (&operation("cas", "[1 2]", "false"), 3, "record such a result as :fail"),
+    ]);
+}
+
+#[test]
 fn lines_are_sorted_by_time() {
     let history_with = |time: &str, observed: u8| {
         format!(

@@ -37,7 +37,8 @@ pub(crate) struct HistoryOptions {
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     pub(crate) initial: Option<String>,
     /// Maximum number of search steps per key; if the limit is reached, the verdict is unknown. A
-    /// million steps take about a second and use 100 MB, or more if many operations overlap.
+    /// million steps take about a second and use 100 MB, or much more if many operations overlap
+    /// or have unknown outcomes.
     #[arg(long, value_name = "STEPS", default_value_t = Budget::default().steps)]
     budget: u64,
 }

@@ -40,9 +40,15 @@ struct HistoryProperties {
     /// `[key value]`.
     invoked: u64,
     pairs: u64,
-    /// Whether any pair can only mean `[key value]`: it belongs to a read, or to a cas whose second
-    /// element is itself a pair.
+    /// Whether any pair can only mean `[key value]`: it belongs to a read, or to a cas whose first
+    /// element cannot be the value of a register of pairs.
     has_keys: bool,
+    /// The first element of the first pair, and whether another pair has a different one.
+    first_key: Option<String>,
+    has_several_keys: bool,
+    has_unpaired_write: bool,
+    /// Whether the `:ok` of a cas has the value `false`.
+    has_false_cas: bool,
     /// The line of the first invocation whose value is not a pair.
     first_unpaired: Option<u64>,
     /// The highest time so far.
@@ -60,16 +66,27 @@ impl HistoryProperties {
         if event.clock == Clock::Unreadable {
             self.first_unreadable_time.get_or_insert(line);
         }
+        if event.kind == Type::Ok && event.function == "cas" {
+            self.has_false_cas |= event.value.as_ref().is_some_and(|value| value.text() == "false");
+        }
+
+        let key = possible_key(event);
+        if let Some(key) = key {
+            self.has_several_keys |=
+                *self.first_key.get_or_insert_with(|| key.text()) != key.text();
+        }
         if event.kind != Type::Invoke {
             return;
         }
 
         self.invoked += 1;
-        if has_key_value_pair(event) {
+        if let Some(key) = key {
             self.pairs += 1;
-            self.has_keys |= event.function == "cas" || is_read(&event.function);
+            let may_be_value = *key == Edn::Nil || is_pair(key);
+            self.has_keys |= (event.function == "cas" && !may_be_value) || is_read(&event.function);
         } else {
             self.first_unpaired.get_or_insert(line);
+            self.has_unpaired_write |= !is_read(&event.function);
         }
     }
 
@@ -115,14 +132,36 @@ impl HistoryProperties {
         }
         Ok(false)
     }
+
+    /// Says how else the values could be read, so that a violation would prove nothing.
+    fn doubt(&self) -> Option<&'static str> {
+        let is_register = !self.has_keys || self.first_unpaired.is_some();
+        if is_register && self.has_several_keys && !self.has_unpaired_write {
+            Some(
+                "not linearizable, unless the pairs mean [key value]; if they do, invoke each read \
+                 with [key nil], and otherwise give every operation the same :key",
+            )
+        } else if self.has_false_cas {
+            Some(
+                "not linearizable, unless a :cas whose :ok has the value false did not swap; \
+                 record such a result as :fail",
+            )
+        } else {
+            None
+        }
+    }
 }
 
-/// Whether an invocation's value can be `[key value]`. The value of a cas is a pair in any case, so
-/// it has a key only as `[key [from to]]`.
-fn has_key_value_pair(event: &Event) -> bool {
-    let (None, Some(Edn::List(items))) = (&event.key, &event.value) else { return false };
-    let [_, value] = &items[..] else { return false };
-    event.function != "cas" || matches!(value, Edn::List(pair) if pair.len() == 2)
+/// Returns the key if the event's value can be `[key value]`. The value of a cas is a pair in any
+/// case, so it has a key only as `[key [from to]]`.
+fn possible_key(event: &Event) -> Option<&Edn> {
+    let (None, Some(Edn::List(items))) = (&event.key, &event.value) else { return None };
+    let [key, value] = &items[..] else { return None };
+    (event.function != "cas" || is_pair(value)).then_some(key)
+}
+
+fn is_pair(value: &Edn) -> bool {
+    matches!(value, Edn::List(items) if items.len() == 2)
 }
 
 fn is_read(function: &str) -> bool {
@@ -179,7 +218,7 @@ pub(super) fn read(
     let Processes { history, names, times, .. } = processes;
     let cut = cut_line.map(describe_cut);
     let loaded = Loaded { names, is_sorted, cut, ..Loaded::new(history, format) };
-    Ok((loaded, Annotations { notes, doubt: None, times, faults }))
+    Ok((loaded, Annotations { notes, doubt: properties.doubt(), times, faults }))
 }
 
 fn to_fault(line: u64, event: &Event) -> Fault {
