@@ -4,10 +4,10 @@
 use crate::command::{Cli, CliOutput};
 use crate::merge::{killed, split, text};
 use crate::real::real;
-use crate::script::{Script, c, s};
+use crate::script::{INITIAL_STATE, Script, c, s};
 use std::fs;
 use tracecheck::Overall;
-use tracecheck::schema::{Action, Event, Node};
+use tracecheck::schema::{Action, Event, Kind, Node, State, Timer};
 
 fn foreign(script: Script) -> Script {
     let mut script = real(script);
@@ -245,4 +245,81 @@ fn the_value_of_an_option_is_not_a_glob() {
     for (option, page) in [("-o", "run[1].html"), ("--output", "run[0-9].html")] {
         expect(cli.run(&["view", option, page, "*.jsonl"]), 0, page);
     }
+}
+
+#[test]
+fn an_empty_file_accounts_for_a_skipped_incarnation() {
+    let entries = [(1, 1, 11)];
+    let first = || Script::of(3).new_incarnation(s(1)).start(2).start(3).clone();
+    let later = Script::with_leader().new_incarnation(s(3)).new_incarnation(s(3)).start(3).end();
+    for (script, code) in [
+        (first().start(1).election(1, 2, 1).end(), 0),
+        (first().leads(1).start_with(1, 1, &entries).elected(1, 1).end(), 0),
+        (first().start(1).campaign(2, 1).elected(2, 1).end(), 1),
+        (later, 0),
+    ] {
+        let script = foreign(script);
+        let header = text(&script.header, []);
+        let cli = folder(parts(&script), "jsonl");
+        cli.file("stderr.log", "");
+        expect(cli.run(&["check", "."]), 3, "UNKNOWN");
+        for content in [&header, &header[..9], ""] {
+            cli.file("killed.jsonl", content);
+            expect(cli.run(&["check", "."]), code, "1 skipped incarnation");
+        }
+        let joined = header + &parts(&script).concat();
+        expect(cli.run_with_input(&["check", "-"], &joined), code, "1 skipped incarnation");
+    }
+
+    // One file explains neither two incarnations, nor one that sent a message.
+    let mut cited = killed();
+    cited.records.retain(|record| record.server() != Some(s(1)) || record.at.inc > 1);
+    for script in [cited, first().new_incarnation(s(1)).start(1).end()] {
+        let cli = folder(parts(&foreign(script)), "jsonl");
+        cli.file("killed.jsonl", "");
+        expect(cli.run(&["check", "."]), 3, "the records of s1 before");
+    }
+}
+
+#[test]
+fn runs_with_the_same_header_in_two_directories_are_not_mixed() {
+    let directories = [Cli::new(), Cli::new()];
+    let mut files = split(&directories[0], &foreign(Script::started(3).election(2, 1, 5).end()));
+    files.extend(split(&directories[1], &foreign(killed())));
+    let mut args = vec!["check", "-q"];
+    args.extend(files.iter().map(String::as_str));
+    let CliOutput { code, out, .. } = Cli::new().run(&args);
+    assert_eq!((code, out.lines().count()), (0, 2), "{out}");
+}
+
+#[test]
+#[rustfmt::skip]
+fn reports_name_the_record_that_is_wrong() {
+    let entries = [(1, 1, 11)];
+    let on_disks = || Script::started(3).with_real_disks().election(1, 2, 1).write(1, &entries).sync(1)
+        .replicate(1, 2, 1, (0, 0), &entries).commit(1, 1, &entries).clone();
+    let later_term = State { term: 2, ..INITIAL_STATE };
+    let timer = Event::TimerFired { timer: Timer::Election };
+    let cases = [
+        (Script::started(3).election(1, 2, 5).term(2, 1).send(1, Kind::InstallRequest, 2, 5).recv(2, 1).end(),
+            "of term 5 from s1, but went back from term 5 to term 1"),
+        (Script::started(3).campaign(1, 1).set(1, |state| state.voted_for = None).record(1, timer).end(),
+            "votes for s1 t1 > ^ its vote"),
+        (on_disks().log(3, 1, 1).sync(3).write(3, &entries).restart(3, later_term).end(),
+            "the Durable at s3#2 does not match the writes before it"),
+        (on_disks().restart(1, later_term).end(), "s1 restarted with no entry 1 on its disk"),
+        (on_disks().send(1, Kind::InstallRequest, 2, 1)
+            .step(2, |run| run.recv(2, 1).learn_commit(2, 1, &[(1, 1, 99)])).end(),
+            "only up to the leader's snapshot"),
+        (Script::started(3).timeout(1).pre_vote(1, 2, 1).campaign_after(1, 2, 2).end(),
+            "the last reply, with term 1"),
+    ];
+    let mut problems = Vec::new();
+    for (script, words) in cases {
+        let out = folder(parts(&foreign(script)), "jsonl").run(&["check", "."]).out;
+        if !out.split_whitespace().collect::<Vec<_>>().join(" ").contains(words) {
+            problems.push(format!("no `{words}`: {out}"));
+        }
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
 }

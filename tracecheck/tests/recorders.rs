@@ -97,7 +97,13 @@ fn the_sentences_of_the_design_need_no_state() {
     assert_eq!(failed(&stateless(&alone).text()), ["E4"]);
     let mut deposed = Script::with_leader();
     deposed.campaign(2, 2).grant(2, 1, 2).append(1, 3, 1, (0, 0), &[]);
-    assert_eq!(failed(&stateless(&deposed.end()).text()), ["DS5"]);
+    assert!(failed(&stateless(&deposed.clone().end()).text()).is_empty(), "it may be one step");
+    for later_step in [
+        deposed.clone().append(1, 3, 1, (0, 0), &[]),
+        deposed.heartbeat(2, 1, 2).append(1, 2, 1, (0, 0), &[]),
+    ] {
+        assert!(failed(&stateless(&later_step.end()).text()).contains(&"DS5"));
+    }
 }
 
 #[test]

@@ -75,13 +75,18 @@ impl Field {
     }
 }
 
-/// Returns the recorded demos of the labs, correct and faulty, and any traces in the folder that
-/// `MORE_TRACES` names.
+/// Returns the recorded demos of the labs, correct and faulty, and [`more_runs`].
 pub(crate) fn lab_runs() -> Vec<Run> {
-    let mut folders = vec![testkit::workspace_root().join("labs/demos")];
-    folders.extend(std::env::var_os("MORE_TRACES").map(Into::into));
+    [runs_in(&testkit::workspace_root().join("labs/demos")), more_runs()].concat()
+}
 
-    let files = folders.iter().flat_map(|folder| folder.read_dir().expect("the folder exists"));
+/// Returns any traces in the folder that `MORE_TRACES` names.
+pub(crate) fn more_runs() -> Vec<Run> {
+    std::env::var_os("MORE_TRACES").map_or_else(Vec::new, |folder| runs_in(Path::new(&folder)))
+}
+
+fn runs_in(folder: &Path) -> Vec<Run> {
+    let files = folder.read_dir().expect("the folder exists");
     let paths: BTreeSet<_> = files.map(|file| file.expect("it is readable").path()).collect();
     let traces = paths.iter().filter(|path| path.extension().is_some_and(|it| it == "jsonl"));
     traces.map(|path| Run::read(path)).collect()

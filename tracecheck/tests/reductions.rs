@@ -2,19 +2,18 @@
 //! that is not among its `needs`.
 
 use crate::cases;
-use crate::reducer::{Causes, Field, Run, lab_runs};
+use crate::reducer::{Causes, Field, Run, lab_runs, more_runs};
+use crate::script::{Script, s};
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
-use tracecheck::schema::Action;
+use tracecheck::schema::{Action, Event, Kind};
 use tracecheck::{Offline, Overall, Verdict, Verdicts};
 
 const RANDOM_RECORDERS: usize = 30;
 
 /// Hand-made cases that leave out events which a real run would have, so that a single record
 /// bears all the evidence.
-const SKETCHES: [&str; 8] = [
-    // Only the state shows that the message was created before the vote.
-    "DS5: sends in the step in which it votes for its successor",
+const SKETCHES: [&str; 7] = [
     // Half a step is recorded.
     "E8: crashed before the refusal",
     "S3: receives a message from a coordinator",
@@ -48,9 +47,69 @@ fn judge_complete(run: &Run) -> Verdicts {
     judge_declaring(run, Some(&declared))
 }
 
+/// Returns a correct run with what the labs' demos lack. A snapshot replaces a conflicting log,
+/// entries follow it, the server restarts from it, and a follower answers with its commit index.
+fn eventful_run() -> Run {
+    let [first, second, third] = [(1, 1, 11), (2, 2, 22), (3, 2, 23)];
+    let mut run = Script::started(3).with_real_disks();
+    run.election(1, 2, 1).write(1, &[first, (2, 1, 12), (3, 1, 13)]).sync(1);
+    run.replicate(1, 2, 1, (0, 0), &[first]).commit(1, 1, &[first]).apply(1, 1, 11);
+
+    run.election(2, 3, 2).write(2, &[second]).sync(2).replicate(2, 3, 2, (0, 0), &[first, second]);
+    run.commit(2, 2, &[first, second]).apply(2, 1, 11).apply(2, 2, 22);
+    run.take_snapshot(2, 2, 2, 7).snapshot(2, 2, 2, 7).compact(2, 2).sync(2);
+
+    run.send(2, Kind::InstallRequest, 1, 2).log(1, 2, 2).set(1, |state| state.commit_index = 2);
+    run.appended(2, 1, 2).snapshot(1, 2, 2, 7).compact(1, 2).installed(1, 2, 2, 7).sync(1);
+    run.send_with(1, Kind::InstallReply, 2, 2, None, Some(2)).recv(2, 1);
+    run.write(2, &[third]).sync(2).replicate(2, 1, 2, (2, 2), &[third]).commit(2, 2, &[third]);
+
+    let state = run.state(1);
+    run.restart_without_disk_record(1, state).restored(1, (2, None), (2, 2), &[third]);
+    run.installed(1, 2, 2, 7).copy(2, 1, 2, (3, 2), &[]).learn_commit(1, 2, &[third]);
+    run.apply(1, 3, 23).election(2, 1, 3).append(2, 1, 3, (2, 2), &[]).appended(2, 1, 3);
+    run.agree(1, 2, 3, 3).end();
+
+    // `Script::sync` knows nothing about snapshots.
+    for server in [s(1), s(2)] {
+        let mut stored = 0;
+        for record in run.records.iter_mut().filter(|record| record.server() == Some(server)) {
+            match &mut record.event {
+                Event::SnapshotWrite { index, .. } => stored = *index,
+                Event::Durable { snap_index, .. } => *snap_index = stored,
+                _ => {}
+            }
+        }
+    }
+    Run::new("eventful".to_owned(), run.header, run.records)
+}
+
+/// Returns every pair of the run's optional events, and every set of those that show its logs.
+fn combinations(run: &Run) -> Vec<Vec<Action>> {
+    use Action::*;
+
+    let signs_of_snapshots = [Recv, Send, SnapshotTaken, SnapshotWrite, SnapshotInstalled];
+    let mut sets = vec![Vec::new()];
+    for action in signs_of_snapshots.into_iter().chain([LogCompact, LogWrite, Restored, Durable]) {
+        for mut set in sets.clone() {
+            set.push(action);
+            sets.push(set);
+        }
+    }
+    // The book requires some sign of a snapshot, which otherwise looks like a corrupt log.
+    sets.retain(|set| !set.starts_with(&signs_of_snapshots));
+
+    let events = run.optional_events();
+    for first in &events {
+        sets.extend(events.range(..first).map(|second| vec![*first, *second]));
+    }
+    sets
+}
+
 /// Returns the runs of the labs and the cases of every rule, if they have this verdict.
 fn runs_with(overall: Overall) -> Vec<Run> {
     let mut runs = lab_runs();
+    runs.push(eventful_run());
     for case in cases::all() {
         let name = format!("{}: {}", case.rule, case.name);
         runs.push(Run::new(name, case.script.header, case.script.records));
@@ -69,6 +128,17 @@ impl Problems {
     fn add(&mut self, rule: &str, reduction: &str, run: &Run, sentence: &str) {
         let example = || format!("[{}] {sentence}", run.name);
         self.0.entry(format!("{rule} {reduction}")).or_insert_with(example);
+    }
+
+    /// Adds every rule that fails or is unknown after a reduction.
+    fn add_objections(&mut self, reduced: &Run, reduction: &str, run: &Run) {
+        for (rule, verdict) in judge(reduced).iter() {
+            match verdict {
+                Verdict::Fail(it) => self.add(rule.id, reduction, run, &it.sentence),
+                Verdict::Unknown(reason) => self.add(rule.id, reduction, run, reason),
+                Verdict::Pass(_) | Verdict::Vacuous => {}
+            }
+        }
     }
 
     fn assert_none(&self) {
@@ -93,7 +163,7 @@ fn a_correct_run_never_fails() {
 fn a_correct_run_passes_without_several_kinds_of_events() {
     let mut problems = Problems::default();
     let mut random = rand_pcg::Pcg64::seed_from_u64(1);
-    for run in lab_runs() {
+    for run in lab_runs().into_iter().chain([eventful_run()]) {
         // What a scripted server does shows only in its messages.
         if judge_complete(&run).overall() != Overall::Pass || !run.header.scripted.is_empty() {
             continue;
@@ -108,13 +178,27 @@ fn a_correct_run_passes_without_several_kinds_of_events() {
                 name += ", stateless";
             }
 
-            for (rule, verdict) in judge(&reduced).iter() {
-                match verdict {
-                    Verdict::Fail(it) => problems.add(rule.id, &name, &run, &it.sentence),
-                    Verdict::Unknown(reason) => problems.add(rule.id, &name, &run, reason),
-                    Verdict::Pass(_) | Verdict::Vacuous => {}
-                }
-            }
+            problems.add_objections(&reduced, &name, &run);
+        }
+    }
+    problems.assert_none();
+}
+
+#[test]
+fn a_correct_run_passes_without_each_combination_of_events() {
+    let mut runs = more_runs();
+    runs.retain(|run| {
+        judge_complete(run).overall() == Overall::Pass && run.header.scripted.is_empty()
+    });
+    runs.push(eventful_run());
+
+    let mut problems = Problems::default();
+    for run in runs {
+        for omitted in combinations(&run) {
+            let reduced = run.without(&omitted, Causes::Kept);
+            problems.add_objections(&reduced, &reduced.name, &run);
+            let name = format!("{}, stateless", reduced.name);
+            problems.add_objections(&reduced.without_field(Field::State), &name, &run);
         }
     }
     problems.assert_none();

@@ -47,7 +47,8 @@ use raftlab_types::sorted::SortedMap;
 use replica::{Acknowledgement, Moment};
 use shards::Shards;
 use tracecheck_schema::{
-    Durability, Event, GroupId, Header, Index, Kind, Node, Record, Server, Stamp, State, Term,
+    Action, Durability, Event, GroupId, Header, Index, Kind, Node, Record, Server, Stamp, State,
+    Term,
 };
 
 /// A VoteRequest record.
@@ -372,13 +373,13 @@ impl Context {
         let write_order = self.write_order();
         let replica = self.replicas.get_mut(server);
         match record.event {
-            Event::ServerStart { .. } if at.inc == 1 => {
+            Event::ServerStart { .. } if self.order.is_first_incarnation(at) => {
                 self.commits.add_initial(record.state.map_or(0, |state| state.commit_index));
             }
             Event::Restored { term, voted_for, snap_index, snap_term, ref entries } => {
                 let vote = TermAndVote { term, voted_for };
                 replica.restore(Image::restored(vote, (snap_index, snap_term), entries), now);
-                if at.inc == 1 {
+                if self.order.is_first_incarnation(at) {
                     self.commits.add_initial(snap_index);
                     // Without a commit index, any entry of a bootstrapped log may be committed.
                     if self.servers.get_mut(server).state.is_none() {
@@ -398,7 +399,16 @@ impl Context {
                 replica.write(Write::Entries { from, slots }, now);
             }
             Event::SnapshotWrite { index, term, .. } => {
-                replica.write(Write::Snapshot { index, term }, now)
+                replica.write(Write::Snapshot { index, term }, now);
+                // Only the state shows that another Raft has also discarded a matching log.
+                if !self.coverage.is_kit
+                    && self.servers.get_mut(server).step.handles(Kind::InstallRequest)
+                    && record.state.is_some_and(|state| state.last_index == index)
+                    && replica.written.log.snapshot_index() == index
+                    && replica.written.log.last() > index
+                {
+                    replica.write(Write::Entries { from: index + 1, slots: Vec::new() }, now);
+                }
             }
             Event::LogCompact { upto } => replica.write(Write::Compact { upto }, now),
             Event::Durable { term, voted_for, last_index, last_term, snap_index } => {
@@ -536,7 +546,8 @@ impl Context {
             return false;
         }
         let Some(state) = record.state else {
-            return self.commits.predates_trace(index)
+            return !self.coverage.has(Action::CoordCommit)
+                || self.commits.predates_trace(index)
                 || self.commits.committed_before(index, record.at, &self.order);
         };
         // After a restart, the commit index may be behind the snapshot.
@@ -550,7 +561,7 @@ impl Context {
         let view = record.server().and_then(|server| self.server(server));
         !self.coverage.is_kit
             && matches!(record.event, Event::CoordElected { .. })
-            && record.at.inc == 1
+            && self.order.is_first_incarnation(record.at)
             && view.is_some_and(|view| view.follows_start(record.at))
     }
 

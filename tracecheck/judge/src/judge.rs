@@ -194,6 +194,11 @@ impl Judge {
         self
     }
 
+    /// Accepts servers that skip incarnations.
+    pub(crate) fn allow_empty_starts(&mut self) {
+        self.cx.order.has_empty_starts = true;
+    }
+
     /// Judges the next record. Returns the violation that this record completes, if any. If there
     /// are several, returns the first in catalogue order; [`Judge::finish`] returns all of them.
     pub fn observe(&mut self, record: &Record) -> Option<Violation> {

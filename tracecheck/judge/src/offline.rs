@@ -115,6 +115,13 @@ impl Offline {
         self
     }
 
+    /// Declares that the incarnations which servers skip were killed before their first record.
+    /// For another recorder, this may follow the records.
+    #[doc(hidden)]
+    pub fn allow_empty_starts(&mut self) {
+        self.judge.allow_empty_starts();
+    }
+
     /// Adds the record read from this line.
     pub fn push(&mut self, line: u64, record: Record) {
         if let Some(Deferred { coverage, records }) = &mut self.deferred {

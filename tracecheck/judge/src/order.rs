@@ -51,6 +51,8 @@ pub struct Admission {
 pub struct Order {
     slots: Slots,
     chains: Vec<Chain>,
+    /// Whether the incarnations that servers skip are known to have recorded nothing.
+    pub(crate) has_empty_starts: bool,
 }
 
 /// Assigns a slot to each node: its index in `chains` and in clocks.
@@ -150,8 +152,8 @@ impl Chain {
         }
     }
 
-    /// Adds a record.
-    fn add(&mut self, at: Stamp) -> StampCheck {
+    /// Adds a record. See [`Order::has_empty_starts`].
+    fn add(&mut self, at: Stamp, has_empty_starts: bool) -> StampCheck {
         let previous = self.incarnations.last().copied();
 
         // The record belongs to an incarnation that has already begun.
@@ -170,7 +172,8 @@ impl Chain {
         self.incarnations.push(Incarnation { number: at.inc, base, last: at.seq });
         let gap = self.note_gap(at, 0);
         let after = previous.map_or(0, |previous| previous.number);
-        let is_next = at.inc == after.saturating_add(1);
+        let is_next = at.inc == after.saturating_add(1)
+            || (has_empty_starts && at.inc > after && at.node.server().is_some());
         let error = if is_next { gap } else { Some(StampError::MissingIncarnation { after }) };
         StampCheck { begins_incarnation: true, error }
     }
@@ -295,7 +298,8 @@ impl Order {
             }
         };
 
-        let StampCheck { begins_incarnation, error } = self.chains[to].add(at);
+        let StampCheck { begins_incarnation, error } =
+            self.chains[to].add(at, self.has_empty_starts);
         let position = self.chains[to].position(at).unwrap_or(at.seq);
         let admission = Admission { position, opens: begins_incarnation, oddity: error, missing };
 
@@ -352,6 +356,11 @@ impl Order {
             .get(node)
             .and_then(|slot| self.chains.get(slot))
             .map_or(0, |chain| chain.incarnations.len())
+    }
+
+    /// Whether no earlier incarnation than that of the node's latest record `at` did anything.
+    pub(crate) fn is_first_incarnation(&self, at: Stamp) -> bool {
+        at.inc == 1 || (self.has_empty_starts && self.incarnations(at.node) == 1)
     }
 
     /// Returns all nodes that were seen, sorted.

@@ -9,6 +9,7 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use tracecheck_judge::wording::pluralize;
 use tracecheck_judge::{Conclusion, Finding};
 use tracecheck_rules::{Rule, recorded};
 use tracecheck_schema::{Action, Event, Header, KitEvent, Node, Record, Server, Stamp, Trace};
@@ -49,8 +50,10 @@ pub struct Checker {
     last_t_ns: u64,
     /// The last record of each node.
     last_stamps: BTreeMap<Node, Stamp>,
-    /// The first record of a file whose predecessor is missing.
-    first_after_gap: Option<Stamp>,
+    /// The first record of each file whose predecessor is missing.
+    after_gaps: Vec<Stamp>,
+    /// The number of files that end before their first record.
+    empty_files: u64,
     /// The `seq` of the last record, by node and incarnation.
     last_seqs: BTreeMap<(Node, u32), u64>,
     /// The highest `seq` that a cause names, by server and incarnation.
@@ -72,7 +75,7 @@ pub struct Checked {
     pub violations: Vec<LocatedViolation>,
     /// All violations. The earliest comes first, because it may have caused the others.
     pub earliest_first: Vec<Violation>,
-    /// One note for each voter of a real run that has no records.
+    /// Notes on the voters and incarnations of a real run that have no records.
     pub notes: Vec<String>,
     /// Empty unless the run is a project's.
     pub records: Vec<Record>,
@@ -102,7 +105,8 @@ impl Checker {
             last_location: 0,
             last_t_ns: 0,
             last_stamps: BTreeMap::new(),
-            first_after_gap: None,
+            after_gaps: Vec::new(),
+            empty_files: 0,
             last_seqs: BTreeMap::new(),
             cited_seqs: BTreeMap::new(),
             project: None,
@@ -125,6 +129,7 @@ impl Checker {
         }
         checker.order_doubt.clone_from(&files.order_doubt);
         checker.first_locations = files.first_locations();
+        checker.empty_files = files.empty_files;
         Ok(checker)
     }
 
@@ -175,8 +180,29 @@ impl Checker {
         };
         // A gap before a file means that a file is missing. One inside is damage, which T1 reports.
         if follows_gap && self.first_locations.contains(&location) {
-            self.first_after_gap.get_or_insert(at);
+            self.after_gaps.push(at);
         }
+    }
+
+    /// Accepts the incarnations that another recorder's servers skip, if there is an empty file for
+    /// each, and no cause names them. Returns a note, because such a file does not name its server.
+    fn account_for_empty_files(&mut self) -> Option<String> {
+        let servers = self.last_stamps.values().filter(|last| last.node.server().is_some());
+        let started: u64 = servers.map(|last| u64::from(last.inc)).sum();
+        let recorded = self.last_seqs.keys().filter(|(node, _)| node.server().is_some()).count();
+        let skipped = started.saturating_sub(recorded as u64);
+        let is_cited = self.cited_seqs.keys().any(|cited| !self.last_seqs.contains_key(cited));
+        if self.is_from_kit || is_cited || skipped == 0 || skipped > self.empty_files {
+            return None;
+        }
+
+        self.judge.allow_empty_starts();
+        self.after_gaps.retain(|at| at.seq > 1 || at.node.server().is_none());
+        Some(format!(
+            "assuming that a kill at startup explains {} and {} without records",
+            pluralize(skipped, "skipped incarnation"),
+            pluralize(self.empty_files, "file")
+        ))
     }
 
     /// Describes the files of a real run that were deleted, rotated away or not passed.
@@ -186,12 +212,12 @@ impl Checker {
         }
 
         let is_one_process = !self.is_merged && !self.has_ended && self.last_stamps.len() == 1;
-        let has_other_files = self.servers.len() > 1 || self.first_after_gap.is_some();
+        let has_other_files = self.servers.len() > 1 || !self.after_gaps.is_empty();
         if is_one_process && has_other_files {
             let hint = if self.has_cluster_id { "or their directory" } else { "with --merge" };
             return Some(format!("only one file of a real run; pass all, {hint}"));
         }
-        let at = self.first_after_gap?;
+        let at = self.after_gaps.first()?;
         Some(format!("the records of {} before {at} are missing", at.node))
     }
 
@@ -240,7 +266,8 @@ impl Checker {
         }
 
         // Judge the run by the kit's rules.
-        let notes = if is_cut { Vec::new() } else { self.describe_absent_voters() };
+        let mut notes = if is_cut { Vec::new() } else { self.describe_absent_voters() };
+        notes.extend(self.account_for_empty_files());
         let missing_files = self.describe_missing_files().or(self.order_doubt.take());
         let missing_cause = self.describe_missing_cause();
         let Conclusion { mut verdicts, located: mut violations, findings } =

@@ -4,8 +4,9 @@ use super::input;
 use crate::read::{Problem, ReadError, Reader};
 use crate::schema::{Header, Record, RunId};
 use crate::{is_from_real_cluster, other_formats};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufRead;
+use std::path::Path;
 
 /// The files that are judged together.
 pub(super) struct Run {
@@ -14,23 +15,35 @@ pub(super) struct Run {
     pub(super) is_merged: bool,
 }
 
+/// Identifies a run of a real cluster.
+#[derive(Clone, Copy, PartialEq)]
+struct Cluster<'a> {
+    id: &'a RunId,
+    /// The directory of its files, if other runs have the same ID.
+    directory: Option<&'a Path>,
+}
+
 /// Returns one run for each real cluster that the headers identify, and one for every other file.
 pub(super) fn group(arguments: &[String]) -> Vec<Run> {
     let files: Vec<TraceFile> = arguments.iter().flat_map(|path| expand(path)).collect();
     let clusters: Vec<&RunId> = files.iter().filter_map(TraceFile::cluster).collect();
+    let reused = reused_ids(&files);
 
     let mut runs: Vec<Run> = Vec::new();
     // The index in `runs` of each cluster's run.
-    let mut run_of_cluster: Vec<(&RunId, usize)> = Vec::new();
+    let mut run_of_cluster: Vec<(Cluster<'_>, usize)> = Vec::new();
     let mut first_records = BTreeSet::new();
     for file in &files {
         // Two files that begin with the same record are not parts of one run, so the second is
         // judged alone.
-        let mut cluster = file.cluster_among(&clusters);
-        if let Some(id) = cluster
+        let mut cluster = file.cluster_among(&clusters).map(|id| Cluster {
+            id,
+            directory: if reused.contains(&id) { file.directory() } else { None },
+        });
+        if let Some(Cluster { id, directory }) = cluster
             && let Some((_, first)) = &file.first
         {
-            let is_new = first_records.insert((&id.name, id.seed, first.at));
+            let is_new = first_records.insert((&id.name, id.seed, directory, first.at));
             if !is_new {
                 cluster = None;
             }
@@ -53,6 +66,23 @@ pub(super) fn group(arguments: &[String]) -> Vec<Run> {
         }
     }
     runs
+}
+
+/// Returns the IDs that another recorder has given to several runs: files in different directories
+/// begin with the same stamp. Merging such runs would invent violations.
+fn reused_ids(files: &[TraceFile]) -> Vec<&RunId> {
+    let mut directories = BTreeMap::new();
+    let mut reused = Vec::new();
+    for file in files {
+        let (Some(header), Some((_, first))) = (&file.header, &file.first) else { continue };
+        let id = &header.run;
+        let directory =
+            directories.entry((&id.name, id.seed, first.at)).or_insert(file.directory());
+        if *directory != file.directory() && !header.is_from_kit() {
+            reused.push(id);
+        }
+    }
+    reused
 }
 
 /// Returns the files in a directory. If none of several identifies its cluster, returns those that
@@ -121,6 +151,10 @@ impl TraceFile {
         self.header = Some(header);
         self.first = reader.next_record().transpose()?;
         Ok(())
+    }
+
+    fn directory(&self) -> Option<&Path> {
+        Path::new(&self.path).parent()
     }
 
     /// Returns the real cluster that wrote the file. Seed 0 identifies none.

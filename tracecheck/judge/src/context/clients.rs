@@ -3,6 +3,7 @@
 //! Rules use this to connect what a server records about an operation with what the client asked
 //! for, and with the commit of its log entry.
 
+use crate::order::Order;
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 use tracecheck_schema::{Event, Index, KitEvent, KvCall, KvOutcome, Node, Op, Record, Stamp};
@@ -125,9 +126,9 @@ pub(crate) fn is_client(node: Node, op: Op) -> bool {
 
 /// Whether a server begins the trace with entries on its disk, of which the trace shows neither the
 /// operations nor the commits.
-pub(crate) fn restores_older_log(record: &Record) -> bool {
+pub(crate) fn restores_older_log(record: &Record, order: &Order) -> bool {
     let Event::Restored { snap_index, entries, .. } = &record.event else { return false };
-    record.at.inc == 1 && (*snap_index > 0 || !entries.is_empty())
+    order.is_first_incarnation(record.at) && (*snap_index > 0 || !entries.is_empty())
 }
 
 /// Returns the operation that a client or service event refers to.

@@ -129,8 +129,8 @@ pub(crate) struct OldDisk {
     pub(crate) at: Option<Stamp>,
     /// Later writes, in order. Any prefix of them may have reached the disk.
     pub(crate) pending: VecDeque<Pending>,
-    /// Whether the trace fully determines the contents of this disk.
-    pub(crate) is_known: bool,
+    /// What the trace lacks, unless it fully determines the contents of this disk.
+    pub(crate) missing: Option<String>,
 }
 
 /// Pending writes, divided into those that have reached the disk and the rest.

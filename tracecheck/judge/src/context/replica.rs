@@ -79,6 +79,8 @@ pub(crate) struct Replica {
     disk_at: Option<Stamp>,
     /// Whether the trace so far fully determines the contents of the disk.
     is_disk_known: bool,
+    /// This incarnation's first Durable that its writes do not explain.
+    unexplained_sync: Option<Stamp>,
     has_real_disk: bool,
     pending: VecDeque<Pending>,
     /// For each term, the highest index that the server had stored after each write, in ascending
@@ -103,6 +105,14 @@ impl Replica {
         self.is_disk_known && self.durable().log.unknown_upto() == 0
     }
 
+    /// Describes what the trace lacks if the contents of the disk are not known.
+    pub(crate) fn describe_missing(&self) -> String {
+        match self.unexplained_sync {
+            Some(at) => format!("the Durable at {at} does not match the writes before it"),
+            None => self.durable().log.describe_missing(),
+        }
+    }
+
     /// Starts a new incarnation with this state. A later `Restored` record may provide more detail
     /// about its log.
     pub(crate) fn begin_incarnation(
@@ -113,9 +123,10 @@ impl Replica {
         is_first_incarnation: bool,
     ) {
         // Keep the previous incarnation's disk, so that L9 can compare it with the restored one.
+        let missing = if self.is_known() { None } else { Some(self.describe_missing()) };
         let image = std::mem::take(&mut self.disk);
         let pending = std::mem::take(&mut self.pending);
-        let old_disk = OldDisk { image, at: self.disk_at, pending, is_known: self.is_disk_known };
+        let old_disk = OldDisk { image, at: self.disk_at, pending, missing };
         self.old_disk = if is_first_incarnation { None } else { Some(Box::new(old_disk)) };
 
         // The state shows only the vote and the end of the log.
@@ -125,6 +136,7 @@ impl Replica {
         });
         self.has_real_disk = real_disks;
         self.is_disk_known = state.is_some();
+        self.unexplained_sync = None;
         self.disk_at = Some(at);
         self.disk = if real_disks { self.written.clone() } else { Image::default() };
 
@@ -243,6 +255,9 @@ impl Replica {
         };
         let Some(split) = split else {
             // Only the vote and the end of the log are known.
+            if self.is_disk_known {
+                self.unexplained_sync = Some(now.at);
+            }
             self.pending.clear();
             self.disk = Image { vote, log: Log::unknown(last_index, last_term.unwrap_or(0)) };
             self.is_disk_known = false;

@@ -251,7 +251,7 @@ impl Rule for SafeResponses {
                 return;
             }
             Event::Restored { .. } => {
-                self.has_preexisting_logs |= restores_older_log(record);
+                self.has_preexisting_logs |= restores_older_log(record, &cx.order);
                 return;
             }
             _ => return self.reads.observe(cx, server, record, tally),

@@ -102,6 +102,8 @@ impl Linearizability {
             None
         } else if self.has_preexisting_logs || cx.commits.at(1).next().is_none() {
             Some("the key had a value before the trace began")
+        } else if uses_clocks && !cx.coverage.has(Action::Executed) {
+            Some("the clients' clocks differ, or a client has no trace")
         } else if uses_clocks {
             Some("the clients' clocks differ")
         } else {
@@ -160,7 +162,7 @@ fn expected(explanation: &Explanation) -> String {
 
 impl Rule for Linearizability {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        self.has_preexisting_logs |= restores_older_log(record);
+        self.has_preexisting_logs |= restores_older_log(record, &cx.order);
         if let Some(failure) = self.failed_writes.observe(cx, record) {
             tally.fail_unless_missing(
                 cx.missing(),

@@ -174,16 +174,20 @@ fn takes_back_vote(before: TermAndVote, after: TermAndVote) -> bool {
     after.term < before.term || (after.term == before.term && has_lost_vote)
 }
 
-/// Whether the log now ends before a synced entry that every leader since the disk's term has, so
+/// Describes a synced entry that is gone although every leader since the disk's term has it, so
 /// that no correct write can have removed it. The kit's own tests damage logs on purpose.
-fn loses_committed_entry(cx: &Context, old: &OldDisk, restored: &Image) -> bool {
+fn lost_committed_entry(cx: &Context, old: &OldDisk, restored: &Image) -> Option<Difference> {
     let Image { vote, log } = &old.image;
     let index = restored.log.last().saturating_add(1);
     let mut commits = cx.commits.at(index).filter(|commit| commit.term <= vote.term);
-    !cx.coverage.is_kit
+    let is_lost = !cx.coverage.is_kit
         && old.pending.is_empty()
         && restored.log.snapshot_index() <= log.snapshot_index()
-        && commits.any(|commit| log.term_at(index) == Some(commit.entry_term))
+        && commits.any(|commit| log.term_at(index) == Some(commit.entry_term));
+    is_lost.then(|| Difference {
+        before: describe_entry(&old.image, index),
+        actual: describe_entry(restored, index),
+    })
 }
 
 /// Describes a restored disk that no prefix of the server's writes explains.
@@ -248,12 +252,11 @@ impl Restarts {
             return;
         };
 
-        if !old.is_known || old.image.log.unknown_upto() > 0 {
+        if let Some(missing) = &old.missing {
             return tally.unknown(|| {
                 format!(
-                    "the trace does not show what {server} had on its disk before {}: {}",
-                    start.at,
-                    old.image.log.describe_missing()
+                    "the trace does not show what {server} had on its disk before {}: {missing}",
+                    start.at
                 )
             });
         }
@@ -263,8 +266,8 @@ impl Restarts {
 
         // A killed process may have made writes whose records it lost.
         let missing = cx.describe_missing_from(server);
-        let is_inexcusable = takes_back_vote(old.image.vote, restored.vote)
-            || loses_committed_entry(cx, old, restored);
+        let lost_entry = lost_committed_entry(cx, old, restored);
+        let is_inexcusable = takes_back_vote(old.image.vote, restored.vote) || lost_entry.is_some();
         if cx.lost_tails && !is_inexcusable && missing.is_none() {
             return tally.unknown(|| {
                 format!(
@@ -275,6 +278,11 @@ impl Restarts {
             });
         }
 
+        // A lost record could explain a higher term, so name the entry instead.
+        let difference = match lost_entry {
+            Some(entry) if cx.lost_tails => entry,
+            _ => difference,
+        };
         let failure =
             wrong_disk(server, old, difference).shown_by(at, "the disk after the restart");
         tally.fail_unless_missing(missing, format_args!("a write by {server}"), failure);
@@ -283,7 +291,7 @@ impl Restarts {
 
 impl Rule for Restarts {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        if !cx.real_disks || record.at.inc <= 1 {
+        if !cx.real_disks || record.at.inc <= 1 || cx.order.is_first_incarnation(record.at) {
             return;
         }
         let Some(server) = cx.judged(record) else { return };

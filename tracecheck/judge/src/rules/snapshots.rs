@@ -559,7 +559,7 @@ impl Rule for UnchangedSnapshots {
         match record.event {
             Event::Restored { snap_index, .. } => {
                 self.restored.insert(snap_index);
-                if at.inc == 1 {
+                if cx.order.is_first_incarnation(at) {
                     *self.preloaded.get_mut(server) = Some(snap_index);
                 }
             }

@@ -48,11 +48,27 @@ struct Leadership {
     term: Term,
     elected: Stamp,
     /// The first record in which the server took part in a later term.
-    ended: Option<Stamp>,
+    ended: Option<LaterTerm>,
     /// The cause of the step with its CoordStepDown.
     stepped_down: Option<Trigger>,
-    /// The followers to which it has sent a heartbeat in a state that is not a leader's.
+    /// The followers to which it has sent a heartbeat since it stopped being the leader.
     last_heartbeats: ServerSet,
+}
+
+#[derive(Clone, Copy)]
+struct LaterTerm {
+    at: Stamp,
+    /// The cause of that record's step.
+    trigger: Trigger,
+}
+
+impl LaterTerm {
+    /// Whether another recorder's server may still be handling the message that brought the term.
+    fn may_be_current_step(self, cx: &Context, server: Server) -> bool {
+        !cx.coverage.is_kit
+            && matches!(self.trigger, Trigger::Message { .. })
+            && self.trigger == cx.step(server).trigger
+    }
 }
 
 impl Leadership {
@@ -60,12 +76,11 @@ impl Leadership {
     /// leadership ended. Another recorder need not mark where that step ends, but a step has one
     /// input, and sends each follower one heartbeat at most.
     fn note_action(&mut self, trigger: Trigger, record: &Record) -> bool {
+        let is_deposed =
+            record.state.map_or(self.ended.is_some(), |state| state.role != Role::Leader);
         match record.event {
             Event::CoordStepDown { .. } => self.stepped_down = Some(trigger),
-            Event::AppendEntry { to, ref entries, .. }
-                if entries.is_empty()
-                    && record.state.is_some_and(|state| state.role != Role::Leader) =>
-            {
+            Event::AppendEntry { to, ref entries, .. } if entries.is_empty() && is_deposed => {
                 if self.last_heartbeats.contains(to) {
                     return true;
                 }
@@ -110,7 +125,9 @@ impl Rule for ActsAsElected {
                 if let Some(leadership) = last_leadership
                     && leadership.term < term
                 {
-                    leadership.ended.get_or_insert(at);
+                    leadership
+                        .ended
+                        .get_or_insert(LaterTerm { at, trigger: cx.step(server).trigger });
                 }
                 return;
             }
@@ -138,10 +155,12 @@ impl Rule for ActsAsElected {
             }
             // A recorder may note the end of a leadership after the event that ended it.
             Some(_) if record.event.action() == Action::CoordStepDown => return tally.met(),
-            // Rely on `ended` only if there is no state. The next case uses the state, and also
-            // accepts the step in which the leadership ends.
-            Some(Leadership { ended: Some(ended), .. }) if record.state.is_none() => {
-                ("had already moved on to a later term", Some((ended, "in a later term")))
+            // Rely on `ended` only if there is no state. The next case uses the state.
+            Some(Leadership { ended: Some(ended), .. })
+                if record.state.is_none()
+                    && (is_too_late || !ended.may_be_current_step(cx, server)) =>
+            {
+                ("had already moved on to a later term", Some((ended.at, "in a later term")))
             }
             Some(Leadership { term, elected, .. })
                 if is_too_late || !leads_in_step(cx, server, term, record) =>

@@ -104,6 +104,13 @@ impl ValidCampaigns {
             };
             failure = failure.shown_by(pre_vote.at, note);
         }
+        // The kit's replies need not carry the term that was requested.
+        if let Trigger::Message { term: other, cause: Some(reply), .. } = cx.step(server).trigger
+            && other != term
+            && !cx.coverage.is_kit
+        {
+            failure = failure.shown_by(reply, format!("the last reply, with term {other}"));
+        }
         Some(failure)
     }
 }

@@ -125,6 +125,7 @@ A server that refuses votes without a valid reason delays elections, and if enou
 never elects a leader. The kit derives the reason from the server's state, and this rule checks it.
 A server may be a voter in a configuration that has not reached it yet. The candidate may need its
 vote and its pre-vote, so it must not refuse either because of its own configuration.
+The candidate may be at fault instead: a trace does not show whether it sent a wrong lastLogIndex or lastLogTerm.
 Common bugs: refusing because votedFor is set, without checking whether it is this candidate or belongs to an
 older term; requiring \"more up to date\" instead of \"at least as up to date\" when comparing logs; refusing
 because of a leader that has been silent for longer than an election timeout.",

@@ -257,12 +257,26 @@ struct IgnoredTerm {
     from: Server,
     term: Term,
     own_term: Term,
+    /// The server's term before the message arrived.
+    earlier_term: Term,
     at: Stamp,
 }
 
 impl IgnoredTerm {
     fn failure(self) -> Failure {
-        let IgnoredTerm { server, kind, from, term, own_term, at } = self;
+        let IgnoredTerm { server, kind, from, term, own_term, earlier_term, at } = self;
+        if earlier_term > own_term {
+            let message = format!(
+                "{server} received {} of term {term} from {from}, but went back from term \
+                 {earlier_term} to term {own_term}.",
+                message_name(kind)
+            );
+            let expected =
+                format!("{server} should have been in term {} afterwards.", term.max(earlier_term));
+            return Failure::new(message, expected)
+                .shown_by(at, format!("{server} goes back to term {own_term}"));
+        }
+
         let message = format!(
             "{server} received {} with the higher term {term} from {from}, but stayed in term \
              {own_term}.",
@@ -353,7 +367,10 @@ impl Rule for AdoptsHigherTerms {
             };
         }
 
-        let message = IgnoredTerm { server, kind, from, term, own_term: state.term, at: record.at };
+        let own_term = state.term;
+        let earlier_term = cx.state_before_step(server).map_or(own_term, |before| before.term);
+        let message =
+            IgnoredTerm { server, kind, from, term, own_term, earlier_term, at: record.at };
         if kind != Kind::VoteRequest {
             return tally.fail(message.failure());
         }

@@ -256,9 +256,14 @@ fn forgotten_vote(cx: &Context, server: Server, vote: StateVote, at: Stamp) -> F
 
     // Show where the vote was lost. This rule skips most records, so that may be an earlier step.
     let lost_at = cx.server(server).and_then(|view| view.vote_changed).unwrap_or(at);
-    let failure = failure
-        .shown_by(vote.since, "its vote")
-        .shown_by(lost_at, "the same term without the vote");
+
+    // All records of a step have its final state, so `since` may precede the vote itself.
+    let voted_at = cx
+        .voted_for(vote.term, server)
+        .find(|(to, at)| *to == vote.candidate && (vote.since..lost_at).contains(at))
+        .map_or(vote.since, |(_, at)| at);
+    let failure =
+        failure.shown_by(voted_at, "its vote").shown_by(lost_at, "the same term without the vote");
     if lost_at == at {
         return failure;
     }

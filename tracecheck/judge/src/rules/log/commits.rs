@@ -10,7 +10,7 @@ use crate::needs::{CAUSES, Occasion, SCRIPTED_LOGS, STATES, STORED_LOGS, SYNCS, 
 use crate::quorum::Shortfall;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{in_parentheses, pluralize};
-use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State, Term};
+use tracecheck_schema::{Action, Event, Index, Kind, Record, Server, Stamp, State, Term};
 
 pub(crate) const L3: RuleInfo = RuleInfo {
     id: "L3",
@@ -104,8 +104,7 @@ impl Rule for LeaderCommits {
         if let Some(unknown_voter) = unknown_voter
             && cx.missing().is_none()
         {
-            let missing =
-                cx.replica(unknown_voter).map(|replica| replica.durable().log.describe_missing());
+            let missing = cx.replica(unknown_voter).map(|replica| replica.describe_missing());
             return tally.unknown(|| {
                 let missing = missing.unwrap_or_default();
                 format!("the trace does not show what {unknown_voter} had on its disk: {missing}")
@@ -362,10 +361,18 @@ impl FollowerCommit {
     /// leader's messages if they are known.
     fn expected(&self, cx: &Context) -> String {
         let FollowerCommit { server, term, .. } = *self;
+        if cx.step(server).handles(Kind::InstallRequest) {
+            return format!(
+                "{server} should have committed its own entries only up to the leader's snapshot, \
+                 and only if its entry at the snapshot's index has the snapshot's term."
+            );
+        }
+
+        // Another recorder may omit the request, or write the AppendConfirm of this step later.
         let updates = cx
             .replica(server)
             .map(|replica| replica.leader_updates)
-            .filter(|updates| updates.term == term);
+            .filter(|updates| updates.term == term && cx.coverage.is_kit);
 
         match updates {
             Some(updates) => format!(

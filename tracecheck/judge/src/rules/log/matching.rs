@@ -135,8 +135,9 @@ fn entries_in<'a>(cx: &Context, record: &'a Record) -> Option<(&'a [EntryId], Op
             Some((entries, if follows_snapshot { Some(*snap_term) } else { None }))
         }
         Event::LogWrite { entries, from, .. } if *from > 0 => {
+            // An unrecorded snapshot may have replaced the preceding entry.
             let log = cx.log(record.server()?)?;
-            Some((entries, log.term_at(from - 1)))
+            Some((entries, if cx.coverage.shows_logs() { log.term_at(from - 1) } else { None }))
         }
         _ => None,
     }
