@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// How to create a [`Replacement`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// Whether only the owner may read the file.
+    /// Whether only the owner may read the file. If not, an existing file keeps its permissions.
     pub is_private: bool,
     /// Whether others may replace the file at the same time. The temporary file then gets a unique
     /// name, which is not the default because nothing deletes such a file after a crash.
@@ -40,6 +40,13 @@ impl Replacement {
         let _ = fs::remove_file(&temp_path);
         let mut open = if options.is_private { private::options() } else { File::options() };
         let file = open.write(true).create_new(true).open(&temp_path)?;
+        if !options.is_private
+            && let Ok(old) = fs::symlink_metadata(path)
+            && old.is_file()
+        {
+            // Some file systems have no permissions.
+            let _ = file.set_permissions(old.permissions());
+        }
         Ok(Replacement { file, temp_path: Some(temp_path.into()), path: path.to_owned() })
     }
 
@@ -75,7 +82,7 @@ impl Drop for Replacement {
     }
 }
 
-/// Like [`fs::write`], but atomic. Nothing is synced.
+/// Like [`fs::write`], but atomic. Nothing is synced, and a symbolic link is replaced.
 pub fn write(path: &Path, bytes: &[u8], options: Options) -> io::Result<()> {
     let replacement = Replacement::create(path, options)?;
     replacement.file().write_all(bytes)?;

@@ -93,8 +93,8 @@ impl<W: Write + Send + 'static> JsonLines<W> {
     /// Returns an error if this or an earlier write failed.
     pub fn finish(&self) -> io::Result<()> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        match state.error.take() {
-            Some(error) => Err(error),
+        match &state.error {
+            Some(error) => Err(io::Error::new(error.kind(), error.to_string())),
             None => state.writer.flush(),
         }
     }

@@ -29,7 +29,7 @@ pub fn print(text: Arguments<'_>, to_stderr: bool) {
     {
         return;
     }
-    // As with `println!`, a closed terminal is not a reason to stop a server.
+    // A closed terminal is not a reason to stop a server.
     let _ = if to_stderr { io::stderr().write_fmt(text) } else { io::stdout().write_fmt(text) };
 }
 

@@ -105,7 +105,15 @@ unsafe extern "C" fn clock_nanosleep(
 #[unsafe(no_mangle)]
 unsafe extern "C" fn nanosleep(time: *const timespec, remaining: *mut timespec) -> c_int {
     // SAFETY: guaranteed by the caller.
-    unsafe { clock_nanosleep(libc::CLOCK_REALTIME, 0, time, remaining) }
+    let error = unsafe { clock_nanosleep(libc::CLOCK_REALTIME, 0, time, remaining) };
+    if error == 0 { 0 } else { fail_with(error) }
+}
+
+/// Reports an error as most C functions do.
+fn fail_with(error: c_int) -> c_int {
+    // SAFETY: this is the thread's own `errno`.
+    unsafe { *libc::__errno_location() = error };
+    -1
 }
 
 type StartRoutine = extern "C" fn(*mut c_void) -> *mut c_void;
@@ -171,9 +179,7 @@ unsafe extern "C" fn syscall(
         STATE.with(|state| {
             state.now.set(state.now.get().max(futex_deadline(arg2 as c_int, time, state.now.get())))
         });
-        // SAFETY: this is the thread's own `errno`.
-        unsafe { *libc::__errno_location() = libc::ETIMEDOUT };
-        return -1;
+        return fail_with(libc::ETIMEDOUT).into();
     }
 
     // Without a timeout, wait in real time up to the limit, because another run's thread may hold

@@ -133,6 +133,7 @@ fn the_first_failed_write_is_reported() {
         }
     });
     assert_eq!(json.finish().expect_err("the file is full").kind(), io::ErrorKind::StorageFull);
+    assert!(json.handle().finish().is_err(), "the gap is still there");
     // Nothing is written after the gap.
     let record_count = file.lines().len() - 1;
     assert!(0 < record_count && record_count < records.len());

@@ -1,5 +1,7 @@
 //! Tests of `labrpc` itself: endpoints, TCP, trace files and the real host.
 
+#[cfg(unix)]
+mod atomic;
 mod echo;
 mod end;
 mod jsonl;

@@ -1,0 +1,19 @@
+//! Tests replacing files.
+
+use labrpc::atomic::{self, Options};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+#[test]
+fn a_file_keeps_its_permissions_unless_it_must_be_private() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("grades");
+    for (before, is_private, after) in
+        [(0o600, false, 0o600), (0o660, false, 0o660), (0o644, true, 0o600)]
+    {
+        fs::write(&path, "old").unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(before)).unwrap();
+        atomic::write(&path, b"new", Options { is_private, is_shared: false }).unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, after);
+    }
+}
