@@ -42,8 +42,6 @@ pub(crate) struct SimDisk {
     crash_points: Cell<u64>,
     crash_at: Cell<Option<u64>>,
     crash_node: Box<dyn Fn()>,
-    /// How many unsynced records the next crash preserves; random if `None`.
-    records_to_keep: Cell<Option<u64>>,
 }
 
 impl SimDisk {
@@ -64,7 +62,6 @@ impl SimDisk {
             crash_points: Cell::new(0),
             crash_at: Cell::new(None),
             crash_node,
-            records_to_keep: Cell::new(None),
         })
     }
 
@@ -87,18 +84,11 @@ impl SimDisk {
         self.crash_at.set(Some(point));
     }
 
-    /// Makes the next crash preserve exactly this many unsynced records, or all of them if there
-    /// are fewer.
-    pub(crate) fn keep(&self, records: u64) {
-        self.records_to_keep.set(Some(records));
-    }
-
-    /// Discards the unsynced records, except for a random prefix or the number set by
-    /// [`keep`](Self::keep). A partially written record counts as lost, because no reader would
-    /// accept it.
-    pub(crate) fn crash(&self) {
+    /// Discards the unsynced records, except for the first `records_to_keep`, or else a random
+    /// prefix. A partially written record counts as lost, because no reader would accept it.
+    pub(crate) fn crash(&self, records_to_keep: Option<u64>) {
         let unsynced = self.last_written.get() - self.last_durable.get();
-        let kept_count = match self.records_to_keep.take() {
+        let kept_count = match records_to_keep {
             Some(records) => records.min(unsynced),
             None => self.rng.borrow_mut().draw(0..=unsynced),
         };
@@ -125,6 +115,7 @@ impl SimDisk {
             && self.last_durable.get() >= after_durable
         {
             self.records.borrow_mut().retain(|(number, _)| *number >= first_kept);
+            self.pending_truncation.set(None);
         }
         self.pass_crash_point();
     }
@@ -156,11 +147,14 @@ impl Disk for DiskHandle {
         let disk = self.disk.clone();
         let last_written = disk.last_written.get();
         let duration = disk.rng.borrow_mut().draw(SYNC_NS);
-        // The waiting task is dropped when its incarnation ends, so no sync completes after a
-        // crash.
+        let incarnation = self.incarnation.clone();
         let sleep = disk.clock.sleep_until(disk.clock.now() + duration);
         Box::pin(async move {
             sleep.await;
+            // The waiting task can outlive the crash: until it yields, or if it is the test's.
+            if !incarnation.is_alive() {
+                return std::future::pending().await;
+            }
             disk.mark_synced(last_written);
             Ok(())
         })

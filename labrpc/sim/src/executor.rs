@@ -11,7 +11,7 @@
 //! on time.
 
 use crate::incarnation::Incarnation;
-use crate::{location, turn};
+use crate::{location, panics, turn};
 use labrpc::LocalBoxFuture;
 use labrpc::schema::Node;
 use raftlab_types::sorted::SortedMap;
@@ -253,7 +253,7 @@ impl Executor {
 
         // Release the table first, because a destructor may spawn tasks.
         drop(tasks);
-        drop(dead_tasks);
+        panics::discard(dead_tasks);
     }
 
     /// Captures which code wakes the next task, unless enough wake-ups have been captured.

@@ -6,7 +6,6 @@
 //!
 //! [`FaultCounter::next_fault`]: crate::plan::FaultCounter::next_fault
 
-use crate::disk::SimDisk;
 use crate::link::Link;
 use crate::plan::{Group, describe_degradation};
 use crate::sim::Sim;
@@ -23,35 +22,37 @@ impl Sim {
     /// Crashes a node. Its tasks are dropped, only a prefix of its unsynced records survives, and
     /// messages that it has not sent yet are never sent. Does nothing if it is down.
     pub fn crash(&self, node: Node) {
-        self.crash_with(node, "", |_| {});
+        self.crash_with(node, "", None);
     }
 
     /// Crashes a node, preserving exactly `records` of its unsynced records, or all of them if
     /// there are fewer.
     pub fn crash_keeping(&self, node: Node, records: u64) {
         let details = format!(", which keeps {records} unsynced records");
-        self.crash_with(node, &details, |disk| disk.keep(records));
+        self.crash_with(node, &details, Some(records));
     }
 
     /// Crashes a node and erases its disk. It can start again in a new incarnation, with an empty
     /// disk.
     pub fn delete(&self, node: Node) {
-        let is_planned = self.crash_with(node, " and erase its disk", |_| {});
+        let is_planned = if self.is_up(node) {
+            self.crash_with(node, " and erase its disk", None)
+        } else {
+            self.begin_fault("erase the disk of", &node.to_string())
+        };
         if is_planned {
             self.world.nodes.replace_disk(node);
         }
     }
 
-    /// Crashes a node after calling `prepare` with its disk. Returns false if the plan skips the
-    /// crash.
-    fn crash_with(&self, node: Node, details: &str, prepare: impl FnOnce(&SimDisk)) -> bool {
+    /// Crashes a node as a fault. Returns false if the plan skips it.
+    fn crash_with(&self, node: Node, details: &str, records_to_keep: Option<u64>) -> bool {
         let World { nodes, faults, .. } = &*self.world;
         let Some(number) = faults.next_fault(None) else { return false };
         if nodes.is_up(node) {
             faults.record_fault(number, "crash", &format!("{node}{details}"));
         }
-        nodes.read(node, |state| prepare(&state.disk));
-        nodes.crash(node);
+        nodes.crash(node, records_to_keep);
         nodes.drop_dead_tasks();
         true
     }
@@ -59,27 +60,20 @@ impl Sim {
     /// Crashes the node right after its disk passes crash point `point`, counted from 1 across all
     /// its incarnations. 0 means never.
     pub fn crash_at_point(&self, node: Node, point: u64) {
-        let World { nodes, faults, .. } = &*self.world;
-        if point > 0 {
-            let Some(number) = faults.next_fault(None) else { return };
-            faults.record_fault(number, "crash", &format!("{node} at write or sync {point}"));
+        if point == 0 || self.begin_fault("crash", &format!("{node} at write or sync {point}")) {
+            self.world.nodes.read(node, |state| state.disk.crash_at(point));
         }
-        nodes.read(node, |state| state.disk.crash_at(point));
     }
 
     /// Sets a node's wall clock this many seconds ahead of the true time, or behind it, but not
     /// before 1970. The offset survives restarts, and 0 ends the fault. `Instant` and timers are
     /// not affected.
     pub fn set_clock(&self, node: Node, offset_seconds: i64) {
-        if offset_seconds != 0 {
-            let description = format!("{node} to {offset_seconds:+} s");
-            let is_planned = self.begin_fault("set the clock of", &description);
-            if !is_planned {
-                return;
-            }
+        let description = format!("{node} to {offset_seconds:+} s");
+        if offset_seconds == 0 || self.begin_fault("set the clock of", &description) {
+            self.world.machines.clock_offsets.borrow_mut().insert(node, offset_seconds);
+            self.world.use_wall_clock();
         }
-        self.world.machines.clock_offsets.borrow_mut().insert(node, offset_seconds);
-        self.world.use_wall_clock();
     }
 
     /// Counts a fault that the test injects itself, described as `verb description`. Returns
@@ -93,7 +87,7 @@ impl Sim {
 
     /// Like [`exit`](Self::exit), for a crash that the test has [announced](Self::begin_fault).
     pub fn halt(&self, node: Node) {
-        self.world.nodes.crash(node);
+        self.world.nodes.crash(node, None);
     }
 
     /// Pauses a server, like a process that is not being scheduled: it executes nothing and none of

@@ -2,7 +2,7 @@
 //! test likes.
 
 use labrpc::schema::Node;
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::rc::Rc;
 
 /// A type of message. All requests for one method of a service have the same type, and so do their
@@ -46,23 +46,23 @@ pub enum Handling {
 /// Returns how to handle a message, or `None` to send it as usual.
 pub(crate) type Interceptor = Box<dyn FnMut(&Message) -> Option<Handling>>;
 
-/// Holds back one message. Clones refer to the same latch.
+/// Holds back messages. Clones refer to the same latch.
 #[derive(Clone, Default)]
 pub struct Latch {
-    deliver: Rc<Cell<Option<Delivery>>>,
+    held: Rc<RefCell<Vec<Delivery>>>,
 }
 
 type Delivery = Box<dyn FnOnce()>;
 
 impl Latch {
-    /// Lets the message arrive at this instant.
+    /// Lets the messages that it holds arrive at this instant.
     pub fn release(&self) {
-        if let Some(deliver) = self.deliver.take() {
+        for deliver in self.held.take() {
             deliver();
         }
     }
 
     pub(crate) fn hold(&self, deliver: impl FnOnce() + 'static) {
-        self.deliver.set(Some(Box::new(deliver)));
+        self.held.borrow_mut().push(Box::new(deliver));
     }
 }

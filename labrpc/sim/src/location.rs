@@ -6,10 +6,18 @@ use std::panic::Location;
 use std::path::Path;
 use std::sync::{LazyLock, OnceLock};
 
-/// The kit's own source directories, relative to the workspace root. All other source files below
-/// the root count as the user's own.
-const KIT_DIRS: [&str; 5] =
-    ["labrpc/", "labs/protocol/", "labs/scenario/src/", "tracecheck/", "labs/src/"];
+/// The directories of the kit and of its dependencies, relative to the workspace root. All other
+/// source files below the root count as the user's own.
+const KIT_DIRS: [&str; 8] = [
+    "labrpc/",
+    "labs/protocol/src/",
+    "labs/protocol/sim/",
+    "labs/scenario/src/",
+    "tracecheck/",
+    "labs/src/",
+    "vendor/",
+    ".cargo/",
+];
 
 /// Returns whether a file is student-written. The path is relative to the workspace root.
 pub type IsStudentFile = fn(&str) -> bool;
@@ -75,8 +83,8 @@ pub fn find_location(backtrace: &Backtrace) -> Option<String> {
 }
 
 /// Returns the student-written functions in the backtrace or, if there are none, the innermost
-/// function in the user's own code. Removes duplicates, because a stack overflow can repeat the
-/// same function a hundred thousand times.
+/// function in the user's own code, each with the address that it has reached. Removes duplicates,
+/// because a stack overflow can repeat the same function a hundred thousand times.
 pub fn find_functions(backtrace: &Backtrace) -> Vec<String> {
     let mut frames = user_frames(backtrace);
     if frames.iter().any(Frame::is_student_code) {

@@ -7,11 +7,12 @@ use crate::host::{RefusedCall, Runtime, SimHost, TokioNode};
 use crate::incarnation::Incarnation;
 use crate::random::Stream;
 use crate::trace::Trace;
-use crate::{printed, turn};
+use crate::{panics, printed, turn};
 use labrpc::schema::{Event, Node};
 use labrpc::{Handler, Host, Recorder};
 use raftlab_types::sorted::SortedMap;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub(crate) struct Nodes {
@@ -39,7 +40,7 @@ pub(crate) struct NodeState {
     /// The incarnation's number in the trace. One that crashes before its first record leaves no
     /// gap.
     traced_number: u32,
-    handlers: SortedMap<&'static str, Rc<dyn Handler>>,
+    handlers: BTreeMap<&'static str, Rc<dyn Handler>>,
     pub(crate) disk: Rc<SimDisk>,
     tokio: Rc<TokioNode>,
 }
@@ -100,7 +101,7 @@ impl Nodes {
             incarnation: incarnation.clone(),
             recorder: recorder.clone(),
             traced_number,
-            handlers: SortedMap::default(),
+            handlers: BTreeMap::new(),
             disk: disk.clone(),
             tokio: Rc::new(TokioNode::new(runtime.clone(), self.seed, self.refused_call.clone())),
         };
@@ -122,7 +123,7 @@ impl Nodes {
         let nodes = Rc::downgrade(self);
         let crash = move || {
             if let Some(nodes) = nodes.upgrade() {
-                nodes.crash(node);
+                nodes.crash(node, None);
             }
         };
         SimDisk::new(self.clock.clone(), self.seed, node, Box::new(crash))
@@ -138,7 +139,7 @@ impl Nodes {
     /// Ends the node's incarnation immediately: from now on it sends, writes and records nothing.
     /// Its tasks are dropped later by [`Nodes::drop_dead_tasks`], because one of them may be
     /// running. Does nothing if the node is down.
-    pub(crate) fn crash(&self, node: Node) {
+    pub(crate) fn crash(&self, node: Node, records_to_keep: Option<u64>) {
         let mut states = self.states.borrow_mut();
         let Some(state) = states.get_mut(&node) else { return };
         if !state.incarnation.is_alive() {
@@ -161,9 +162,9 @@ impl Nodes {
             printed::end_line();
             turn::set_down(true);
         }
-        self.drop_while_down(|| drop(handlers));
+        self.drop_while_down(|| panics::discard(handlers));
 
-        disk.crash();
+        disk.crash(records_to_keep);
         if let Some(server_id) = node.server() {
             // The crash happens after everything that the incarnation recorded, so its cause is the
             // last of those records.
@@ -239,9 +240,11 @@ impl Nodes {
     /// Removes all nodes. Handlers can hold calls that in turn hold the network, so the run's
     /// memory would otherwise leak.
     pub(crate) fn clear(&self) {
-        let states = std::mem::take(&mut *self.states.borrow_mut());
-        for state in states.values() {
+        let mut handlers = Vec::new();
+        for state in self.states.take().values_mut() {
             state.incarnation.end();
+            handlers.extend(std::mem::take(&mut state.handlers));
         }
+        panics::discard(handlers);
     }
 }

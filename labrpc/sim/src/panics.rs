@@ -44,11 +44,18 @@ impl Panic {
         let backtrace = if is_library { Some(Backtrace::force_capture()) } else { None };
         Panic { message, place, backtrace }
     }
+}
 
+impl CaughtPanic {
     /// Call this after the turn has ended, because resolving a backtrace takes time.
     pub(crate) fn into_abort(self, node: Node, t_ns: u64) -> Abort {
-        let place = self.backtrace.as_ref().and_then(find_location).unwrap_or(self.place);
-        Abort::Panic { node, t_ns, message: self.message, place }
+        match self {
+            CaughtPanic::NotImplemented(stub) => Abort::NotImplemented(stub),
+            CaughtPanic::Panic(Panic { message, place, backtrace }) => {
+                let place = backtrace.as_ref().and_then(find_location).unwrap_or(place);
+                Abort::Panic { node, t_ns, message, place }
+            }
+        }
     }
 }
 
@@ -65,6 +72,14 @@ pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
         Ok(stub) => CaughtPanic::NotImplemented(*stub),
         Err(payload) => CaughtPanic::Panic(describe(&*payload)),
     })
+}
+
+/// Drops what a dead node leaves behind, and ignores panics: a process that is killed runs no
+/// destructors, so they may rely on tasks that are gone.
+pub(crate) fn discard(remains: impl IntoIterator) {
+    for value in remains {
+        let _ = catch(|| drop(value));
+    }
 }
 
 /// Stores the panics that [`catch`] is waiting for, and passes all others to the previous hook.

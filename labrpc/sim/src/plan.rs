@@ -223,6 +223,11 @@ pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String
     if after.delay_ns.end() > before.delay_ns.end() {
         changes.push(format!("takes {}", format_ms(&after.delay_ns)));
     }
+    if let Some(rate) = after.bytes_per_s
+        && rate < before.bytes_per_s.unwrap_or(u64::MAX)
+    {
+        changes.push(format!("carries {rate} bytes/s"));
+    }
     if after.failure_ns.end() > before.failure_ns.end() {
         changes.push(format!("reports failures after {}", format_ms(&after.failure_ns)));
     }

@@ -79,8 +79,8 @@ impl Sim {
     pub async fn sleep(&self, duration: Duration) {
         let max_wait =
             self.world.faults.plan().wait_ms.map_or(Duration::MAX, Duration::from_millis);
-        let duration = duration.min(max_wait).as_nanos() as u64;
-        self.world.clock.sleep_until(self.world.clock.now() + duration).await;
+        let due = self.now().saturating_add(duration.min(max_wait));
+        self.world.clock.sleep_until(u64::try_from(due.as_nanos()).unwrap_or(u64::MAX)).await;
     }
 
     /// Like [`sleep`](Self::sleep), for a synchronous test that steps all servers itself.
@@ -126,8 +126,7 @@ impl Sim {
     pub fn start(&self, node: Node) -> Rc<dyn Host> {
         let World { nodes, faults, executor, .. } = &*self.world;
         if !faults.plan().is_default() && nodes.is_up(node) {
-            nodes.read(node, |state| state.disk.keep(u64::MAX));
-            nodes.crash(node);
+            nodes.crash(node, Some(u64::MAX));
             nodes.drop_dead_tasks();
         }
         let host = nodes.start(node);

@@ -265,7 +265,12 @@ impl Socket {
 impl Drop for Socket {
     fn drop(&mut self) {
         let connection = &self.connection;
-        connection.sent_by(self.side.other()).is_broken.set(true);
+        let incoming = connection.sent_by(self.side.other());
+        incoming.is_broken.set(true);
+        // A writer that waits for room probes the window, and the answer to that is a reset.
+        if incoming.unread_bytes.get() == WINDOW_BYTES {
+            connection.send(self.side.other(), Vec::new());
+        }
         if !connection.network.is_silent(connection.endpoint(self.side)) {
             self.close();
         }

@@ -2,8 +2,7 @@
 
 use crate::location::find_location;
 use crate::outcome::{Abort, Misuse};
-use crate::panics::{self, CaughtPanic};
-use crate::{printed, turn};
+use crate::{panics, printed, turn};
 use labrpc::schema::Node;
 
 /// Calls code under test without a simulated world. Anything that would abort a simulated run is
@@ -29,8 +28,5 @@ pub fn run_standalone<T>(code: impl FnOnce() -> T) -> Result<T, Abort> {
             place: find_location(&backtrace),
         });
     }
-    result.map_err(|caught_panic| match caught_panic {
-        CaughtPanic::NotImplemented(stub) => Abort::NotImplemented(stub),
-        CaughtPanic::Panic(panic) => panic.into_abort(node, t_ns),
-    })
+    result.map_err(|panic| panic.into_abort(node, t_ns))
 }

@@ -92,13 +92,7 @@ impl Sink for Trace {
         }
 
         // Show the record to the watchers in order, until one of them stops the run.
-        let mut should_stop = false;
-        for watcher in self.watchers.borrow_mut().iter_mut() {
-            should_stop = watcher(&record);
-            if should_stop {
-                break;
-            }
-        }
+        let should_stop = self.watchers.borrow_mut().iter_mut().any(|watcher| watcher(&record));
         self.stopped.set(should_stop);
 
         let mut records = self.records.borrow_mut();

@@ -2,16 +2,14 @@
 
 use crate::clock::{Action, Clock};
 use crate::executor::{Executor, RunningTask, WakeSource};
-use crate::host::RefusedCall;
 use crate::location::{file_and_line, find_location};
 use crate::network::Network;
 use crate::nodes::Nodes;
 use crate::outcome::{Abort, Misuse, Outcome};
-use crate::panics::{self, CaughtPanic};
 use crate::plan::{FaultCounter, Plan};
 use crate::system::Machines;
 use crate::trace::Trace;
-use crate::{printed, turn};
+use crate::{panics, printed, turn};
 use labrpc::schema::Node;
 use labrpc::{LocalBoxFuture, Recorder};
 use std::cell::Cell;
@@ -64,14 +62,7 @@ pub(crate) struct World {
     /// Records the test's actions.
     pub(crate) test_recorder: Recorder,
     /// A misuse by a node's code while it was running during the test's turn.
-    pending_misuse: Cell<Option<MisuseReport>>,
-}
-
-/// The node, what its code did to its thread, and where.
-struct MisuseReport {
-    node: Node,
-    misuse: Misuse,
-    place: Option<String>,
+    pending_misuse: Cell<Option<Abort>>,
 }
 
 impl World {
@@ -140,7 +131,7 @@ impl World {
             if let Some(running) = self.executor.next() {
                 return Ok(running);
             }
-            *polls = 0;
+            let previous_ns = self.clock.now();
             match self.clock.next() {
                 None => return Err(Outcome::Aborted(self.deadlock())),
                 Some(_) if u128::from(self.clock.now()) > self.limit.as_nanos() => {
@@ -149,6 +140,9 @@ impl World {
                 Some(Action::Wake(sleeper)) => sleeper.fire(),
                 Some(Action::Ring(alarm)) => tokio::world::Alarm::ring(&alarm),
                 Some(Action::Callback(action)) => action(),
+            }
+            if self.clock.now() > previous_ns {
+                *polls = 0;
             }
         }
     }
@@ -205,22 +199,19 @@ impl World {
         tokio::world::enter(previous_world);
 
         // Report a misuse first, because it may be the cause of a panic.
-        let t_ns = self.clock.now();
-        let report = self.pending_misuse.take().or_else(|| self.take_misuse(node));
-        if let Some(MisuseReport { node, misuse, place }) = report {
-            self.nodes.drop_while_down(|| drop(running));
-            return Some(Abort::Misused { node, t_ns, what: misuse, place });
+        if let Some(misuse) = self.pending_misuse.take().or_else(|| self.take_misuse(node)) {
+            self.nodes.drop_while_down(|| panics::discard([running]));
+            return Some(misuse);
         }
 
         match result {
             Ok(Poll::Pending) => {
                 if let Some(crashed) = self.executor.put_back(running) {
-                    self.nodes.drop_while_down(|| drop(crashed));
+                    self.nodes.drop_while_down(|| panics::discard([crashed]));
                 }
             }
             Ok(Poll::Ready(())) => self.executor.remove(running),
-            Err(CaughtPanic::NotImplemented(stub)) => return Some(Abort::NotImplemented(stub)),
-            Err(CaughtPanic::Panic(panic)) => return Some(panic.into_abort(node, t_ns)),
+            Err(panic) => return Some(panic.into_abort(node, self.clock.now())),
         }
         None
     }
@@ -255,18 +246,15 @@ impl World {
     }
 
     /// Returns the misuse by the code that ran last, if any, and attributes it to `node`.
-    fn take_misuse(&self, node: Node) -> Option<MisuseReport> {
-        let refused: &RefusedCall = &self.nodes.refused_call;
-        if let Some((misuse, call_site)) = refused.take() {
-            let place = Some(file_and_line(call_site));
-            return Some(MisuseReport { node, misuse: Misuse::Tokio(misuse), place });
-        }
-        let (misuse, backtrace) = labrpc_interpose::take_misuse()?;
-        Some(MisuseReport {
-            node,
-            misuse: Misuse::Thread(misuse),
-            place: find_location(&backtrace),
-        })
+    fn take_misuse(&self, node: Node) -> Option<Abort> {
+        let (what, place) = match self.nodes.refused_call.take() {
+            Some((call, location)) => (Misuse::Tokio(call), Some(file_and_line(location))),
+            None => {
+                let (misuse, backtrace) = labrpc_interpose::take_misuse()?;
+                (Misuse::Thread(misuse), find_location(&backtrace))
+            }
+        };
+        Some(Abort::Misused { node, t_ns: self.clock.now(), what, place })
     }
 
     /// Breaks the reference cycles between tasks, handlers and the network.

@@ -122,3 +122,53 @@ fn every_crash_point_can_be_hit() {
         });
     }
 }
+
+/// The real disk does the same.
+#[test]
+fn forgetting_everything_spares_the_records_of_later_syncs() {
+    for first_kept in [3, u64::MAX] {
+        run(1, Options::default(), async move |sim| {
+            let disk = sim.start(s(1).into()).disk();
+            disk.write(b"old");
+            disk.forget_before(first_kept);
+            disk.sync().await.unwrap();
+            disk.write(b"new");
+            disk.sync().await.unwrap();
+            sim.crash(s(1).into());
+            assert_eq!(read_records(&sim), [b"new"]);
+        });
+    }
+}
+
+#[test]
+fn no_sync_completes_after_a_crash() {
+    for is_restarted in [false, true] {
+        run(1, Options::default(), async move |sim| {
+            let disk = sim.start(s(1).into()).disk();
+            disk.write(b"lost");
+            let sync = disk.sync();
+            sim.crash_keeping(s(1).into(), 0);
+            if is_restarted {
+                sim.start(s(1).into());
+            }
+            assert!(tokio::time::timeout(Duration::from_secs(1), sync).await.is_err());
+        });
+    }
+}
+
+#[test]
+fn crashing_a_node_that_is_down_does_not_affect_its_next_crash() {
+    for records in [0, u64::MAX] {
+        run(1, Options::default(), async move |sim| {
+            sim.start(s(1).into());
+            sim.crash(s(1).into());
+            sim.crash_keeping(s(1).into(), records);
+            let disk = sim.start(s(1).into()).disk();
+            for _ in 0..1000 {
+                disk.write(b"unsynced");
+            }
+            sim.crash(s(1).into());
+            assert!((1..1000).contains(&read_records(&sim).len()));
+        });
+    }
+}

@@ -140,3 +140,39 @@ fn invalid_bytes_fail_only_their_call() {
         assert!(call(&sim, "x", 0).await.is_some());
     });
 }
+
+#[test]
+fn endless_calls_without_delay_are_a_livelock() {
+    let (outcome, _) = run_with_outcome(1, Options::default(), async |sim| {
+        start_echo_cluster(&sim);
+        sim.links(&labrpc_sim::Link::reliable().with_fixed_delay(0));
+        for _ in 0..100_000 {
+            call(&sim, "", 0).await;
+        }
+    });
+    assert!(matches!(outcome, Outcome::Aborted(Abort::Livelock(_))), "{outcome:?}");
+}
+
+#[test]
+fn the_longest_sleeps_outlast_the_run() {
+    for duration in [Duration::MAX, Duration::from_secs(1 << 55)] {
+        let (outcome, _) = run_with_outcome(1, Options::default(), async move |sim| {
+            sim.sleep(Duration::from_secs(1)).await;
+            sim.sleep(duration).await;
+        });
+        assert!(matches!(outcome, Outcome::Aborted(Abort::TimeUp(_))), "{outcome:?}");
+    }
+}
+
+#[test]
+fn only_the_users_own_files_are_blamed() {
+    let own = ["raft/src/vendor/mod.rs", "labs/protocol/examples/two-phase-commit/src/lib.rs"];
+    let others = [
+        "labs/protocol/src/node.rs",
+        "labs/protocol/sim/src/cluster.rs",
+        "vendor/tokio-1.55.0/src/sync/oneshot.rs",
+        ".cargo/registry/src/index/tarpc-0.38.0/src/server.rs",
+    ];
+    let files = own.into_iter().chain(others);
+    assert_eq!(files.filter(|file| labrpc_sim::is_user_file(file)).collect::<Vec<_>>(), own);
+}

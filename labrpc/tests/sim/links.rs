@@ -257,3 +257,44 @@ fn plan_can_skip_duplicate_request() {
         });
     }
 }
+
+#[test]
+fn a_latch_releases_every_message_that_it_holds() {
+    for is_fifo in [false, true] {
+        run(1, Options::default(), async move |sim| {
+            let handled_count = start_echo_cluster(&sim);
+            if is_fifo {
+                sim.keep_order();
+            }
+            let latch = Latch::default();
+            let shared_latch = latch.clone();
+            sim.intercept(move |message| {
+                (!message.kind.is_reply).then(|| Handling::Hold(shared_latch.clone()))
+            });
+            futures::join!(call(&sim, "a", 0), call(&sim, "b", 0), async { latch.release() });
+            assert_eq!(handled_count.get(), 2);
+        });
+    }
+}
+
+/// Linux resets a connection that is closed with unread data.
+#[test]
+fn a_blocked_writer_learns_that_the_reader_has_closed_its_socket() {
+    use real_tokio::io::AsyncWriteExt;
+
+    for reader_ms in [0, 1000] {
+        run(1, Options::default(), async move |sim| {
+            sim.enable_sockets();
+            let listener = labrpc::tcp::Listener::at("host1:1").await.unwrap();
+            let _server = labrpc::tcp::serve_streams(listener, move |socket, _| {
+                Box::pin(async move {
+                    tokio::time::sleep(Duration::from_millis(reader_ms)).await;
+                    drop(socket);
+                    Ok(())
+                })
+            });
+            let (mut socket, _) = labrpc::system::connect("host1:1").await.unwrap();
+            assert!(socket.write_all(&vec![0; 1 << 20]).await.is_err());
+        });
+    }
+}

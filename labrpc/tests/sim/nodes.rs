@@ -2,8 +2,9 @@
 
 use super::echo::serve;
 use super::{call, run, s, start_echo_cluster};
-use labrpc::schema::{Event, Stamp};
-use labrpc_sim::Options;
+use labrpc::schema::{Event, Node, Stamp};
+use labrpc::{Handler, LocalBoxFuture, Packet};
+use labrpc_sim::{Options, Sim};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -151,4 +152,42 @@ fn a_paused_server_resumes_with_late_timers() {
         (count(&Event::Pause { server_id: s(2) }), count(&Event::Resume { server_id: s(2) })),
         (2, 1)
     );
+}
+
+/// Like a guard that reports to another task, which is gone after a crash.
+struct PanicOnDrop;
+
+impl Drop for PanicOnDrop {
+    fn drop(&mut self) {
+        assert!(std::thread::panicking(), "the receiver is gone");
+    }
+}
+
+impl Handler for PanicOnDrop {
+    fn handle(
+        &self,
+        request: Packet<Vec<u8>>,
+    ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, tarpc::ServerError>> {
+        Box::pin(async { Ok(request) })
+    }
+}
+
+#[test]
+fn destructors_that_a_real_crash_would_not_run_cannot_fail_a_run() {
+    let endings: [fn(&Sim, Node); 3] = [Sim::crash, Sim::halt, |_, _| ()];
+    for end in endings {
+        run(1, Options::default(), async move |sim| {
+            let host = sim.start(s(1).into());
+            for service in ["first", "second"] {
+                sim.serve(s(1).into(), service, Rc::new(PanicOnDrop));
+                host.spawn(Box::pin(async {
+                    let _guard = PanicOnDrop;
+                    std::future::pending().await
+                }));
+            }
+            sim.sleep(Duration::from_millis(1)).await;
+            end(&sim, s(1).into());
+            sim.sleep(Duration::from_millis(1)).await;
+        });
+    }
 }

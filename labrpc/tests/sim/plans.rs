@@ -220,3 +220,21 @@ fn idle_clients_never_run_and_waits_are_short() {
         assert_eq!(sim.fault_log().clients, BTreeSet::from([1]));
     });
 }
+
+/// Shrinking keeps only the faults that are listed, and only those end with `end_faults`.
+#[test]
+fn every_fault_with_an_effect_is_listed() {
+    run(1, Options::default(), async |sim| {
+        let [from, to] = [s(1).into(), s(2).into()];
+        sim.start(from);
+        sim.exit(from);
+        sim.delete(from);
+        for rate in [Some(100), Some(10), Some(50), None] {
+            sim.link(from, to, |link| link.bytes_per_s = rate);
+        }
+        let listed: Vec<_> = sim.fault_log().faults.into_iter().map(|fault| fault.what).collect();
+        let expected =
+            ["erase the disk of s1", "link s1→s2 carries 100 bytes/s, s1→s2 carries 10 bytes/s"];
+        assert_eq!(listed, expected);
+    });
+}
