@@ -22,7 +22,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// Why a directory cannot be used as a node's disk.
 #[derive(Debug, thiserror::Error)]
@@ -79,6 +79,7 @@ struct Inner {
     dir: PathBuf,
     incarnation: u32,
     state: RefCell<State>,
+    health: Arc<Health>,
     /// Keeps the directory locked.
     _lock: File,
 }
@@ -92,11 +93,37 @@ struct Truncation {
     after_durable: u64,
 }
 
-/// What is kept of an `io::Error`, which cannot be cloned.
-#[derive(Debug)]
-struct Failure {
-    kind: io::ErrorKind,
-    message: String,
+/// Whether the disk has failed. Shared with the threads that sync.
+#[derive(Debug, Default)]
+struct Health {
+    /// The first failure, which every later sync and read reports.
+    failure: OnceLock<io::Error>,
+    sync_lock: Mutex<()>,
+}
+
+impl Health {
+    fn check(&self) -> io::Result<()> {
+        match self.failure.get() {
+            Some(error) => Err(io::Error::new(error.kind(), error.to_string())),
+            None => Ok(()),
+        }
+    }
+
+    /// Performs an operation unless an earlier one has failed, and stores its failure.
+    fn attempt(&self, operation: impl FnOnce() -> io::Result<()>) {
+        if self.failure.get().is_none()
+            && let Err(error) = operation()
+        {
+            self.failure.get_or_init(|| error);
+        }
+    }
+
+    /// Linux reports a lost write to only one sync, whose caller may be gone. So each sync stores
+    /// its failure before the next one starts.
+    fn sync(&self, file: &File) {
+        let _guard = self.sync_lock.lock();
+        self.attempt(|| file.sync_data());
+    }
 }
 
 #[derive(Debug)]
@@ -113,8 +140,6 @@ struct State {
     /// Total size of the records without their frames.
     size: u64,
     pending_truncation: Option<Truncation>,
-    /// The first failure, which every later sync and read reports.
-    error: Option<Failure>,
     /// The frame that is being written. It is reused to avoid an allocation per record.
     buffer: Vec<u8>,
 }
@@ -129,13 +154,7 @@ impl FileDisk {
     /// See [`OpenError`].
     pub fn open(dir: impl Into<PathBuf>) -> Result<FileDisk, OpenError> {
         let dir = dir.into();
-        if !dir.exists() {
-            crate::private::create_dir_all(&dir).map_err(io_context("create", &dir))?;
-            let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-            sync_directory(parent.unwrap_or(Path::new(".")))
-                .map_err(io_context("sync the parent of", &dir))?;
-        }
-
+        create_durably(&dir).map_err(io_context("create", &dir))?;
         let lock = acquire_lock(&dir)?;
         let counter_path = dir.join("incarnation");
         let previous_incarnation = read_counter(&counter_path)?;
@@ -148,15 +167,23 @@ impl FileDisk {
         let incarnation = previous_incarnation.unwrap_or(0) + 1;
         replace(&dir, "incarnation", &[format!("{incarnation}\n").as_bytes()])
             .map_err(io_context("write", &counter_path))?;
-        Ok(FileDisk {
-            inner: Rc::new(Inner { dir, incarnation, state: RefCell::new(state), _lock: lock }),
-        })
+        let state = RefCell::new(state);
+        let inner = Inner { dir, incarnation, state, health: Arc::default(), _lock: lock };
+        Ok(FileDisk { inner: Rc::new(inner) })
     }
 
     /// Returns the node's current incarnation: 1 on the first start, incremented on every restart.
     pub fn incarnation(&self) -> u32 {
         self.inner.incarnation
     }
+}
+
+/// Creates the directory and its parents if they are missing, so that all survive a power failure.
+fn create_durably(dir: &Path) -> io::Result<()> {
+    let dir = Path::new(".").join(dir);
+    let missing_count = dir.ancestors().take_while(|path| !path.exists()).count();
+    crate::private::create_dir_all(&dir)?;
+    dir.ancestors().skip(1).take(missing_count).try_for_each(sync_directory)
 }
 
 fn acquire_lock(dir: &Path) -> Result<File, OpenError> {
@@ -225,7 +252,6 @@ fn open_journal(dir: &Path, must_exist: bool) -> Result<State, OpenError> {
         last_durable: last,
         end: scan.end,
         pending_truncation: None,
-        error: None,
         buffer: Vec::new(),
     })
 }
@@ -260,21 +286,6 @@ impl State {
         self.end += self.buffer.len() as u64;
         self.size += u64::from(length);
         Ok(())
-    }
-
-    /// Stores the first failure.
-    fn fail(&mut self, error: &io::Error) {
-        if self.error.is_none() {
-            self.error = Some(Failure { kind: error.kind(), message: error.to_string() });
-        }
-    }
-
-    /// Returns a copy of the first failure, if there was one.
-    fn check_healthy(&self) -> io::Result<()> {
-        match &self.error {
-            Some(Failure { kind, message }) => Err(io::Error::new(*kind, message.clone())),
-            None => Ok(()),
-        }
     }
 
     /// Drops old records, if that is due, by rewriting the journal without them.
@@ -322,11 +333,7 @@ impl Disk for FileDisk {
     fn write(&self, record: &[u8]) -> u64 {
         let state = &mut *self.inner.state.borrow_mut();
         state.last_written += 1;
-        if state.error.is_none()
-            && let Err(error) = state.append(record)
-        {
-            state.fail(&error);
-        }
+        self.inner.health.attempt(|| state.append(record));
         state.last_written
     }
 
@@ -336,26 +343,20 @@ impl Disk for FileDisk {
         let up_to = inner.state.borrow().last_written;
         let file = inner.state.borrow().file.clone();
         Box::pin(async move {
-            inner.state.borrow().check_healthy()?;
-            let sync_result = tokio::task::spawn_blocking(move || file.sync_data()).await;
-            let state = &mut *inner.state.borrow_mut();
-            // A write or another sync may have failed in the meantime. Do not compact after that.
-            state.check_healthy()?;
-            let mut result = sync_result.unwrap_or_else(|error| Err(io::Error::other(error)));
-            if result.is_ok() {
+            let health = inner.health.clone();
+            tokio::task::spawn_blocking(move || health.sync(&file)).await?;
+            inner.health.attempt(|| {
+                let mut state = inner.state.borrow_mut();
                 state.last_durable = state.last_durable.max(up_to);
-                result = state.compact(&inner.dir);
-            }
-            if let Err(error) = &result {
-                state.fail(error);
-            }
-            state.check_healthy()
+                state.compact(&inner.dir)
+            });
+            inner.health.check()
         })
     }
 
     fn read(&self) -> io::Result<Vec<(u64, Vec<u8>)>> {
         let state = self.inner.state.borrow();
-        state.check_healthy()?;
+        self.inner.health.check()?;
         let bytes = fs::read(self.inner.dir.join("journal"))?;
         let mut records = Vec::new();
         for position in &state.positions {
@@ -374,5 +375,42 @@ impl Disk for FileDisk {
 
     fn size(&self) -> u64 {
         self.inner.state.borrow().size
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::{Arc, Disk, File, FileDisk, fs};
+    use futures::FutureExt;
+
+    /// Linux reports a lost write to only one sync.
+    #[test]
+    fn a_failed_sync_counts_even_if_its_caller_has_not_seen_it() {
+        for is_dropped in [true, false] {
+            let dir = std::env::temp_dir().join(format!("labrpc-sync-{}", std::process::id()));
+            let disk = FileDisk::open(&dir).expect("the directory is new");
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            let runtime = runtime.max_blocking_threads(1).build().expect("the runtime starts");
+
+            // Only the first sync gets a file that cannot be synced.
+            let device = Arc::new(File::open("/dev/null").expect("Linux has it"));
+            let journal = std::mem::replace(&mut disk.inner.state.borrow_mut().file, device);
+            let mut first = disk.sync();
+            disk.inner.state.borrow_mut().file = journal;
+
+            let second = runtime.block_on(async {
+                // Occupy the only thread, so that the first sync cannot finish at once.
+                let (release, released) = std::sync::mpsc::channel::<()>();
+                tokio::task::spawn_blocking(move || released.recv());
+                assert!(first.as_mut().now_or_never().is_none());
+                drop(release);
+                if is_dropped {
+                    drop(first);
+                }
+                disk.sync().await
+            });
+            fs::remove_dir_all(dir).expect("the directory exists");
+            assert!(second.is_err());
+        }
     }
 }

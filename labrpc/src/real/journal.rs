@@ -5,9 +5,8 @@
 //! (4), its number (8), the highest number covered by a completed sync at the time of writing (8),
 //! a checksum of these 20 bytes and the record (8), the record. The checksums are xxh3.
 //!
-//! Invariant: either a synced record is returned, or its loss is reported as an error. An invalid
-//! frame is treated as a torn tail left by a crash, unless a later frame shows that it was already
-//! durable.
+//! An invalid frame is treated as a torn tail left by a crash, unless a later frame shows that it
+//! was already durable. Damage is therefore reported, except in the records of the last sync.
 
 use std::hash::Hasher;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
