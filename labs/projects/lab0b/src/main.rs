@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, ExitCode};
-use std::time::Duration;
+use std::process::{Command, ExitCode, ExitStatus};
+use std::time::{Duration, Instant};
 
 const SERVERS: usize = 4;
 const RESTART_DELAY: Duration = Duration::from_secs(2);
@@ -70,21 +70,38 @@ fn run_servers(directory: &Directory) -> anyhow::Result<()> {
         servers.push(start_server(directory, number, &addresses)?);
     }
 
+    let mut killed_at = BTreeMap::new();
     while !directory.is_finished() {
         std::thread::sleep(POLL_INTERVAL);
         for (number, server) in (1..).zip(&mut servers) {
             let Some(status) = server.exit_status() else { continue };
-            // A server that was killed by a signal has no exit code. Any other exit is a failure.
-            if status.code().is_some() {
+            if !was_killed(status) {
                 let output = fs::read_to_string(directory.log(number)).unwrap_or_default();
                 bail!("s{number} failed with {status}:\n{}", output.trim_end());
             }
-            println!("s{number} was killed");
-            std::thread::sleep(RESTART_DELAY);
-            *server = start_server(directory, number, &addresses)?;
+            let since = killed_at.entry(number).or_insert_with(|| {
+                println!("s{number} was killed");
+                Instant::now()
+            });
+            if since.elapsed() >= RESTART_DELAY {
+                killed_at.remove(&number);
+                *server = start_server(directory, number, &addresses)?;
+            }
         }
     }
     Ok(())
+}
+
+/// Returns whether SIGHUP, SIGINT, SIGKILL or SIGTERM has ended a server. Other signals come from
+/// its own bugs, such as a stack overflow, which a restart would only repeat.
+#[cfg(unix)]
+fn was_killed(status: ExitStatus) -> bool {
+    matches!(std::os::unix::process::ExitStatusExt::signal(&status), Some(1 | 2 | 9 | 15))
+}
+
+#[cfg(not(unix))]
+fn was_killed(_: ExitStatus) -> bool {
+    false
 }
 
 fn start_server(
@@ -95,7 +112,8 @@ fn start_server(
     let mut command = Command::new(std::env::current_exe()?);
     command.env(DIRECTORY_VAR, directory.root()).arg(format!("s{number}")).arg(directory.root());
     command.args(addresses.iter().map(ToString::to_string));
-    let process = File::create(directory.log(number))
+    let log = File::options().create(true).append(true).open(directory.log(number));
+    let process = log
         .and_then(|log| Process::start(&mut command, log))
         .with_context(|| format!("cannot start s{number}"))?;
 
