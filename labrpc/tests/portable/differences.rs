@@ -8,7 +8,7 @@ use std::future::{pending, ready};
 use std::rc::Rc;
 use tokio::sync::watch;
 use tokio::task::{JoinSet, block_in_place, spawn_blocking, yield_now};
-use tokio::time::{Duration, Instant, sleep};
+use tokio::time::{Duration, Instant, sleep, timeout};
 
 #[test]
 fn the_seed_determines_the_branch_order() {
@@ -68,6 +68,13 @@ fn simulated_time_is_exact_and_starts_at_zero() {
         let text = format!("{:?} {:?}", start - ms(5), Instant::now());
         assert_eq!(text, "Instant(-5ms) Instant(1.5µs)");
     });
+}
+
+#[test]
+fn simulated_timers_with_the_same_deadline_fire_one_by_one() {
+    let tie = async || timeout(ms(10), sleep(ms(2)).then(|()| sleep(ms(8)))).await;
+    simulate(async move { assert!(tie().await.is_err()) });
+    run_on_runtime(async move { assert!(tie().await.is_ok()) });
 }
 
 #[test]

@@ -129,8 +129,9 @@ fn intervals_can_be_delayed_and_reset() {
     run(async {
         let start = Instant::now();
         let mut interval = interval_at(start + ms(3), ms(10));
-        assert_eq!(interval.period(), ms(10));
+        assert_eq!((interval.period(), interval.deadline()), (ms(10), start + ms(3)));
         assert_eq!(interval.tick().await, start + ms(3));
+        assert_eq!(interval.deadline(), start + ms(13));
         interval.reset();
         assert_eq!(interval.tick().await, start + ms(13));
         interval.reset_after(ms(1));

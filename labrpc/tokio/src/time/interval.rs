@@ -93,6 +93,11 @@ impl Interval {
     pub fn period(&self) -> Duration {
         self.period
     }
+
+    /// Returns the instant for which the next tick is scheduled.
+    pub fn deadline(&self) -> Instant {
+        self.delay.deadline()
+    }
 }
 
 fn next_after_missed_tick(
