@@ -6,9 +6,9 @@
 //!
 //! Invariants
 //! - All tasks of a node share one thread.
-//! - If a task panics, the incarnation ends as in a crash: all other tasks are dropped, and nothing
-//!   more is recorded. Then [`RealHost::ended`] completes, and the caller should terminate the
-//!   process.
+//! - If a task of [`Host::spawn`] panics, the incarnation ends as in a crash: the host's other
+//!   tasks are dropped, and nothing more is recorded. Then [`RealHost::ended`] completes, and the
+//!   caller should terminate the process.
 //! - Each record is written before the next one is created, provided that its
 //!   [`JsonLines`](crate::JsonLines) uses an unbuffered file. If the process is killed, at most the
 //!   last line is incomplete.
@@ -212,7 +212,10 @@ impl Host for RealHost {
 
     fn sleep_until(&self, at: Duration) -> LocalBoxFuture<'static, ()> {
         let Clock { start, elapsed } = self.clock;
-        Box::pin(sleep_until(start + at.saturating_sub(elapsed)))
+        match start.checked_add(at.saturating_sub(elapsed)) {
+            Some(deadline) => Box::pin(sleep_until(deadline)),
+            None => Box::pin(std::future::pending()),
+        }
     }
 
     fn spawn(&self, task: LocalBoxFuture<'static, ()>) {

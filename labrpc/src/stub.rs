@@ -1,5 +1,5 @@
 //! Panic payloads: the marker for an unimplemented part of a lab, and message extraction for all
-//! other panics.
+//! panics.
 
 use std::any::Any;
 
@@ -15,6 +15,7 @@ pub struct NotImplemented {
 impl NotImplemented {
     /// Panics with this value.
     #[doc(hidden)]
+    #[track_caller]
     pub fn raise(what: &str, file: &str, line: u32) -> ! {
         std::panic::panic_any(NotImplemented {
             what: what.to_owned(),
@@ -23,9 +24,10 @@ impl NotImplemented {
     }
 }
 
-/// Returns the message of any other panic.
+/// Returns the message of a panic. For a stub, that is what the function should do.
 pub fn panic_message(payload: &(dyn Any + Send)) -> &str {
-    let text = payload.downcast_ref::<String>().map(String::as_str);
+    let stub = payload.downcast_ref::<NotImplemented>().map(|stub| &stub.what);
+    let text = stub.or(payload.downcast_ref()).map(String::as_str);
     text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }
 

@@ -1,5 +1,6 @@
 //! Tests the real host: its clock, its tasks, and where its records go.
 
+use futures::FutureExt;
 use labrpc::real::{FileDisk, HostOptions, RealHost, run};
 use labrpc::schema::{Event, Header, Line, Node, RunId, SCHEMA, Server, Stamp, read_line};
 use labrpc::{Host, JsonLines};
@@ -135,4 +136,27 @@ fn records_are_written_immediately() {
         }
     });
     lines.finish().expect("all records were written");
+}
+
+#[test]
+fn a_sleep_beyond_the_range_of_the_clock_never_ends() {
+    let folder = temp_dir();
+    let result = run(async {
+        let host = host(&folder, HostOptions::default());
+        for at in [Duration::MAX, Duration::MAX / 2] {
+            assert!(host.sleep_until(at).now_or_never().is_none());
+        }
+    });
+    result.expect("the runtime starts");
+}
+
+#[test]
+fn a_stub_that_ends_the_incarnation_is_named() {
+    let folder = temp_dir();
+    let message = run(async {
+        let host = host(&folder, HostOptions::default());
+        host.spawn(Box::pin(async { labrpc::not_implemented!("lab2a: Vote.") }));
+        host.ended().await
+    });
+    assert_eq!(message.expect("the runtime starts").as_deref(), Some("lab2a: Vote."));
 }
