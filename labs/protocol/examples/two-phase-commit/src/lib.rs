@@ -1,5 +1,5 @@
 //! Two-phase commit for transfers between accounts. s1 is the coordinator, and every other server
-//! holds one account.
+//! holds one account. The handlers rely on running to their end, even if the caller has given up.
 
 use protocol::{Node, Server, context, publish};
 use serde::{Deserialize, Serialize};
@@ -47,8 +47,10 @@ pub fn start(node: Node) {
         for (txn, commit) in node.load() {
             coordinator.remember(txn, commit);
         }
-        return node.serve(coordinator.serve());
+        node.serve(coordinator.serve());
+        return;
     }
+
     let mut account =
         Account { balance: INITIAL_BALANCE, prepared: None, finished: BTreeMap::new() };
     for record in node.load() {
@@ -98,14 +100,19 @@ impl Coordinate for Coordinator {
             return *decision;
         }
         self.decisions.borrow_mut().insert(txn, None);
+
+        // A participant votes once per transaction, so it cannot be on both sides of a transfer.
         let mut commit = false;
-        if let Some(Transfer { from, to, amount }) = transfer {
+        if let Some(Transfer { from, to, amount }) = transfer
+            && from != to
+        {
             let votes = tokio::join!(
                 self.collect_vote(from, txn, -amount),
                 self.collect_vote(to, txn, amount)
             );
             commit = votes == (true, true);
         }
+
         self.node.store(&(txn, commit)).await;
         self.remember(txn, commit);
         self.announce(transfer, txn, commit);
@@ -136,8 +143,11 @@ impl Account {
             }
             Record::Finished { txn, commit } => {
                 info!(txn, commit, "Finished");
-                self.balance +=
-                    self.prepared.take().filter(|_| commit).map_or(0, |(_, change)| change);
+                if let Some((_, change)) = self.prepared.take()
+                    && commit
+                {
+                    self.balance += change;
+                }
                 self.finished.insert(txn, commit);
             }
         }
@@ -171,7 +181,8 @@ impl Participant {
                 return;
             }
             if let Ok(Some(commit)) = client.decide(context(), txn, None).await {
-                return self.finish(context(), txn, commit).await;
+                self.finish(context(), txn, commit).await;
+                return;
             }
         }
     }

@@ -54,6 +54,8 @@ fn main() -> ExitCode {
         )
         .servers(4)
         .points(60),
+        Test::new("commit_03_same_account", "An account pays itself.", same_account)
+            .rules(Vec::new()),
     ];
     protocol_sim::main(two_phase_commit::start, rules, tests)
 }
@@ -148,6 +150,16 @@ async fn crashes(cluster: Cluster) {
         cluster.sim.sleep(Duration::from_secs(1)).await;
         cluster.restart(COORDINATOR);
     }
+}
+
+async fn same_account(cluster: Cluster) {
+    cluster.client(async |node| {
+        for (txn, account, amount) in [(1, Server(2), 10), (2, Server(3), 2 * INITIAL_BALANCE)] {
+            let transfer = Transfer { from: account, to: account, amount };
+            two_phase_commit::transfer(&node, txn, transfer).await;
+            assert_eq!(two_phase_commit::balance(&node, account).await, INITIAL_BALANCE);
+        }
+    });
 }
 
 async fn faults(cluster: Cluster) {
