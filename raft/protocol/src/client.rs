@@ -11,7 +11,8 @@ use std::time::Duration;
 use tarpc::client::stub::Stub;
 use tokio::time::{sleep, timeout};
 
-/// Longer than a leader needs to notice that it is cut off.
+/// Longer than a leader needs to notice that it is cut off. In case the network is merely slow,
+/// each round of timeouts adds this much, up to the limit of a call.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
@@ -72,6 +73,8 @@ impl<M: StateMachine> Client<M> {
 
     /// Executes a command exactly once, and returns its result. It waits for as long as the group
     /// has no majority. If the future is dropped, the command takes effect at most once.
+    ///
+    /// A server panics if the command is too large for a log entry, which holds 8 MiB.
     pub async fn execute(&self, command: M::Command) -> M::Output {
         let State { node, group, session, leader, next_number, pending } = &*self.state;
 
@@ -85,16 +88,22 @@ impl<M: StateMachine> Client<M> {
 
         // Start with the last leader. After a failure, follow the hint or try the next server.
         let mut position = leader.get();
+        let mut timeouts = 0;
         loop {
+            let limit = ATTEMPT_TIMEOUT * (1 + timeouts / group.len() as u32);
             let stub = node.connect::<_, Response<M::Output>>(group[position]);
             let call = stub.call(protocol::context(), request.clone());
-            let hint = match timeout(ATTEMPT_TIMEOUT, call).await {
+            let hint = match timeout(limit, call).await {
                 Ok(Ok(Response::Done(output))) => {
                     leader.set(position);
                     return output;
                 }
                 Ok(Ok(Response::NotLeader { leader })) => leader,
-                _ => None,
+                Ok(Err(_)) => None,
+                Err(_) => {
+                    timeouts += 1;
+                    None
+                }
             };
             let hinted_position = group.iter().position(|server| Some(*server) == hint);
             position = hinted_position.unwrap_or((position + 1) % group.len());

@@ -1,6 +1,6 @@
 //! Two groups replicate a counter each. Every increment must count exactly once.
 
-use protocol::{Node, Server};
+use protocol::{Node, NodeId, Server};
 use protocol_raft::{Client, Replica, StateMachine};
 use protocol_sim::{Cluster, Model, Outcome, Rule, Test, Trace};
 use serde::{Deserialize, Serialize};
@@ -73,6 +73,23 @@ async fn lost_server(cluster: Cluster) {
     faults(cluster).await;
 }
 
+async fn slow_replies(cluster: Cluster) {
+    for (number, delay_ns) in [(1, 1_100_000_000), (2, 3_500_000_000)] {
+        for server in cluster.servers() {
+            let client = NodeId::Client(number);
+            cluster.sim.link(server.into(), client, |link| link.delay_ns = delay_ns..=delay_ns);
+        }
+    }
+    let limit = Duration::from_secs(30);
+    for group in GROUPS {
+        cluster.client(async move |node| {
+            let client = Client::<Counter>::new(&node, group);
+            assert_eq!(timeout(limit, client.execute(1)).await.ok(), Some(1));
+        });
+    }
+    sleep(limit).await;
+}
+
 /// Counts snapshots, so that the tests fail if they take none.
 fn count_snapshots(trace: &Trace<'_>) -> usize {
     let actions = trace.records.iter().map(|record| record.event.action());
@@ -84,6 +101,9 @@ fn main() -> ExitCode {
     let tests = vec![
         Test::new("replica_01_faults", "The adversary attacks both groups.", faults).servers(6),
         Test::new("replica_02_lost", "One server is gone for good.", lost_server).servers(6),
+        Test::new("replica_03_slow", "Replies take seconds.", slow_replies)
+            .servers(6)
+            .rules(Vec::new()),
     ];
     protocol_sim::main(start, vec![snapshots.check(|trace| Ok(count_snapshots(trace)))], tests)
 }
