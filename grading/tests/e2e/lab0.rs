@@ -60,4 +60,11 @@ fn words_are_counted_although_servers_are_killed() {
     for expected in ["s1 was killed", "s2 was killed", "all 5 words equal", "3 the", "1 größe"] {
         assert!(rest.contains(expected), "{rest}");
     }
+
+    let entries = std::fs::read_dir(folder.path().join("my run")).expect("it exists").flatten();
+    let traces: String =
+        entries.filter_map(|entry| std::fs::read_to_string(entry.path()).ok()).collect();
+    for event in ["Map", "Write", "Rename", "Read"] {
+        assert!(traces.contains(&format!(r#""name":"{event}""#)), "no trace has {event}");
+    }
 }

@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
-use tracing::info;
+use tracing::{info, warn};
 
 /// The environment variable that tells a server's process its directory.
 pub(crate) const DIRECTORY_VAR: &str = "LAB0B_DIRECTORY";
@@ -18,6 +18,8 @@ pub(crate) const PARTITIONS: usize = 4;
 const TOTAL_DELAY: Duration = Duration::from_secs(45);
 /// The limit on the delay of a single map task.
 const MAX_DELAY: Duration = Duration::from_secs(2);
+/// Limits the CPU time and the trace of a server that polls the files.
+const READ_DELAY: Duration = Duration::from_millis(2);
 
 /// Returns the words of a text, in lower case.
 pub(crate) fn words(text: &str) -> impl Iterator<Item = String> {
@@ -52,6 +54,11 @@ pub(crate) fn start(node: Node) {
         })
     });
     lab0b::start_with(node, backend);
+}
+
+fn not_found() -> Response {
+    warn!("The file does not exist");
+    Response::NotFound
 }
 
 /// The directory of a run. It has `inputs`, the shared `files`, and each server's disk, trace and
@@ -119,36 +126,57 @@ impl Directory {
 
     async fn perform(&self, node: NodeId, request: Request) -> anyhow::Result<Response> {
         if let Some(name) = request.invalid_name() {
-            bail!("invalid file name {name:?}. Use letters, digits, `-`, `_` and `.`");
+            bail!(
+                "invalid file name {name:?}. A name has 1 to 100 letters, digits, `-`, `_` and \
+                 `.`, and does not start with `.`"
+            );
         }
 
-        // Requests that only read return at once. The others share the handling of errors below.
-        let result = match request {
+        // As in the tests, the server's other tasks run during every request.
+        match request {
+            Request::Read(_) | Request::List => tokio::time::sleep(READ_DELAY).await,
+            _ => tokio::task::yield_now().await,
+        }
+
+        match request {
             Request::Shape => {
                 let inputs = self.list("inputs")?.len();
-                return Ok(Response::Shape(Shape { inputs, partitions: PARTITIONS }));
+                Ok(Response::Shape(Shape { inputs, partitions: PARTITIONS }))
             }
-            Request::Map(input) => return self.map(input).await,
-            Request::Reduce(_, values) => return Ok(Response::Value(values.len().to_string())),
-            Request::Read(name) => {
-                return Ok(self.read(&name)?.map_or(Response::NotFound, Response::Pairs));
+            Request::Map(input) => self.map(input).await,
+            Request::Reduce(_, values) => Ok(Response::Value(values.len().to_string())),
+            Request::Read(file) => {
+                info!(file, "Read");
+                Ok(self.read(&file)?.map_or_else(not_found, Response::Pairs))
             }
-            Request::List => return Ok(Response::Names(self.list("files")?)),
-            Request::Write(name, pairs) => fs::write(self.file(&name), serde_json::to_vec(&pairs)?),
+            Request::List => {
+                info!("List");
+                Ok(Response::Names(self.list("files")?))
+            }
+            Request::Write(file, pairs) => {
+                info!(file, pairs = pairs.len(), "Write");
+                self.respond(fs::write(self.file(&file), serde_json::to_vec(&pairs)?))
+            }
             Request::Rename(from, to) => {
                 info!(from, to, "Rename");
-                fs::rename(self.file(&from), self.file(&to))
+                self.respond(fs::rename(self.file(&from), self.file(&to)))
             }
-            Request::Remove(name) => fs::remove_file(self.file(&name)),
+            Request::Remove(file) => {
+                info!(file, "Remove");
+                self.respond(fs::remove_file(self.file(&file)))
+            }
             Request::Returned if node == COORDINATOR.into() => {
-                fs::write(self.root.join("finished"), "")
+                self.respond(fs::write(self.root.join("finished"), ""))
             }
-            Request::Returned => Ok(()),
-        };
+            Request::Returned => Ok(Response::Done),
+        }
+    }
 
+    /// Returns the response to a request that changes a file.
+    fn respond(&self, result: io::Result<()>) -> anyhow::Result<Response> {
         match result {
             Ok(()) => Ok(Response::Done),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Response::NotFound),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(not_found()),
             Err(error) => bail!("cannot write to {}: {error}", self.root.display()),
         }
     }
