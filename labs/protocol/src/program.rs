@@ -30,6 +30,12 @@ enum Error {
          {USAGE}"
     )]
     NoAddress(schema::Node, u8),
+    #[error("invalid address `{0}`; expected HOST:PORT. {USAGE}")]
+    Address(String),
+    #[error(
+        "expected a directory, but `{0}` looks like an address. To use it, write `./{0}`. {USAGE}"
+    )]
+    Directory(String),
     #[error(transparent)]
     Listen(#[from] ListenError),
     #[error("cannot write {}: {}. Choose another directory", .0.display(), .1)]
@@ -71,6 +77,7 @@ pub fn main_with_rules(
     eprintln!("error: {error}");
     match error {
         Error::Usage | Error::Node(_) | Error::NoAddress(..) => ExitCode::from(2),
+        Error::Address(_) | Error::Directory(_) => ExitCode::from(2),
         _ => ExitCode::from(1),
     }
 }
@@ -89,6 +96,14 @@ fn run(
         schema::Node::Server(Server(number)) if number <= servers => {}
         schema::Node::Client(_) => {}
         _ => return Err(Error::NoAddress(id, servers)),
+    }
+
+    // Nodes retry failed calls, so these mistakes would otherwise look like a hang.
+    for address in addresses {
+        let host = host_of(address).ok_or_else(|| Error::Address(address.clone()))?;
+        if host_of(directory) == Some(host) {
+            return Err(Error::Directory(directory.clone()));
+        }
     }
 
     let directory = Path::new(directory);
@@ -110,6 +125,13 @@ fn run(
         Err(Error::Panic(id))
     };
     record_with(move || Some(recorder.clone()), || labrpc::real::run(run_node))?
+}
+
+/// Returns the host of a single `HOST:PORT`. It is not resolved, because it may not exist yet.
+fn host_of(address: &str) -> Option<&str> {
+    let (host, port) = address.rsplit_once(':')?;
+    let is_host = !host.is_empty() && !host.contains([',', ' ', '/']);
+    (is_host && port.parse::<u16>().is_ok()).then_some(host)
 }
 
 /// Creates the trace file for this start of the node, and returns a recorder that writes to it.

@@ -4,6 +4,9 @@
 //! followed by its [`Shape`], which `labrpc::decode` ignores. Records without one still load.
 //! Rejected: the type's name, which differs between `&str` and `String` and changes when a type is
 //! moved; JSON, which cannot hold every value.
+//!
+//! The check misses reordered variants, swapped fields of one type, and a longer type that happens
+//! to consume exactly the shape's bytes.
 
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, Visitor};
 use serde::ser::{self, Serializer};

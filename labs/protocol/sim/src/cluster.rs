@@ -187,18 +187,28 @@ impl Cluster {
     }
 
     /// Starts a server again, with its disk. Does nothing if it is running or gone for good.
+    #[track_caller]
     pub fn restart(&self, server: Server) {
+        self.assert_exists(server);
         self.launcher.restart(server);
     }
 
     /// Crashes a server for good. Rules expect nothing more of it.
+    #[track_caller]
     pub fn kill(&self, server: Server) {
+        self.assert_exists(server);
         self.sim.crash(server.into());
         self.launcher.retire(server);
     }
 
-    /// Starts a new client. It must return within a minute of virtual time after the faults have
-    /// ended.
+    #[track_caller]
+    fn assert_exists(&self, server: Server) {
+        let last = Server(self.launcher.servers);
+        assert!(self.servers().contains(&server), "unknown server {server}; expected s1 to {last}");
+    }
+
+    /// Starts a new client. If it starts before the test returns, it must return within a minute of
+    /// virtual time after that.
     pub fn client(&self, client: impl AsyncFnOnce(Node) + 'static) {
         let node = self.launcher.node(self.new_client());
         let id = node.id();
@@ -266,7 +276,7 @@ impl Cluster {
 
     /// Lets the adversary attack for three to six seconds, and then ends its faults. The seed
     /// chooses among crashes, pauses, partitions, and lost, late and repeated messages, often right
-    /// after one of the protocol's events.
+    /// after one of the protocol's events. Afterwards, links are reliable, whatever the test had set.
     pub async fn attack(&self) {
         self.adversary.wait_ms(WARM_UP_MS).await;
         self.sim.sleep(Duration::from_millis(self.adversary.attack())).await;

@@ -115,6 +115,14 @@ pub(crate) fn cases() -> Vec<Case> {
     };
     let one_faulty = || vec![Rule::named("one-faulty", "").check(check_one_faulty)];
     let follows = |first, second| vec![Rule::named("follows", "").eventually(first, second)];
+    let kill =
+        Test::new("faults_09_kill_unknown", "", |cluster| async move { cluster.kill(Server(0)) });
+    let restart =
+        Test::new(
+            "faults_10_restart_unknown",
+            "",
+            |cluster| async move { cluster.restart(Server(4)) },
+        );
     vec![
         attacked("faults_01_fifo", Test::fifo),
         Case { report: &["out of order"], ..attacked("faults_02_reordered", |test| test) },
@@ -142,5 +150,7 @@ pub(crate) fn cases() -> Vec<Case> {
             rules: follows("Calling", "Noted"),
             ..Case::new(Test::new("faults_08_callback", "", call_client).servers(1))
         },
+        Case { report: &["unknown server s0", "tests/faults.rs"], ..Case::new(kill) },
+        Case { report: &["unknown server s4; expected s1 to s3"], ..Case::new(restart) },
     ]
 }

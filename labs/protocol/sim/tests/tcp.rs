@@ -3,6 +3,7 @@
 use crate::ms;
 use labrpc::process::free_addresses;
 use protocol::{Node, NodeId, context};
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 use tarpc::context::Context;
@@ -49,9 +50,29 @@ pub(crate) fn run_node() -> ExitCode {
     })
 }
 
+/// A mistyped command fails at once, and leaves nothing behind that would spoil the run.
+fn mistype_arguments(directory: &Path, address: &str) {
+    let mistakes = [
+        ("data", "7001", "invalid address"),
+        ("data", "localhost:70001", "invalid address"),
+        ("data", &format!("{address},{address}"), "invalid address"),
+        (address, address, "expected a directory"),
+    ];
+    for (data, address, expected) in mistakes {
+        let mut command = Command::new(std::env::current_exe().expect("the program has a path"));
+        command.env(NODE_VARIABLE, "1").current_dir(directory).args(["c1", data, address]);
+        let output = command.output().expect("the program starts");
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && text.contains(expected), "{text}");
+        assert!(!directory.join(data).exists());
+    }
+}
+
 pub(crate) fn server_calls_client() {
     let directory = tempfile::tempdir().expect("a temporary directory can be created");
     let address = free_addresses(1).expect("there is a free port")[0].to_string();
+    mistype_arguments(directory.path(), &address);
+
     let start = |node| {
         let mut command = Command::new(std::env::current_exe().expect("the program has a path"));
         command.env(NODE_VARIABLE, "1").arg(node).arg(directory.path()).arg(&address);
