@@ -114,7 +114,11 @@ fn select(run: &Run, focus: &Focus) -> Option<Selection> {
 /// Returns the witnesses, the sends that caused them, and the rows before them on the same nodes.
 fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
     let annotated_witnesses = witnesses.iter().filter(|witness| !witness.note.is_empty());
-    let witness_indexes = positions(records, annotated_witnesses.map(|witness| witness.at));
+    let mut witness_indexes = positions(records, annotated_witnesses.map(|witness| witness.at));
+    if witness_indexes.is_empty() {
+        // Without notes, show what led to the last witness.
+        witness_indexes = positions(records, witnesses.last().map(|last| last.at).into_iter());
+    }
     if witness_indexes.is_empty() {
         return last_events(records, None);
     }
@@ -344,7 +348,9 @@ fn draw(run: &Run, selected: &BTreeSet<usize>, witnesses: &[Witness], width: usi
     for Witness { at, note } in
         witnesses.iter().filter(|witness| records.iter().all(|record| record.at != witness.at))
     {
-        out.push_str(&format!("{at}: {note}\n"));
+        if !note.is_empty() {
+            out.push_str(&format!("{at}: {note}\n"));
+        }
     }
     out
 }

@@ -43,7 +43,8 @@ fn is_id(word: &str) -> bool {
     matches!(word.trim_end_matches([',', '.', ':', ';']), "s#" | "c#")
 }
 
-fn mask_numbers(text: &str) -> String {
+/// Returns the text with `#` in place of every number.
+pub(crate) fn mask_numbers(text: &str) -> String {
     let mut out = String::new();
     for character in text.chars() {
         match character {

@@ -8,6 +8,7 @@
 //!   are graded.
 
 use crate::guarantee;
+use crate::packages::{PROJECTS_DIR, packages_with_part};
 use std::fs;
 use std::path::Path;
 
@@ -26,7 +27,8 @@ pub(crate) const ADVICE: &str = "On this system, a HashMap or HashSet is iterate
                                  from std::collections:";
 
 /// Returns a line of advice for each use of a type whose order the seed does not determine here.
-pub(crate) fn replacements() -> Vec<String> {
+/// `part` is the part whose test has failed.
+pub(crate) fn replacements(part: &str) -> Vec<String> {
     if guarantee::line().hash_order {
         return Vec::new();
     }
@@ -38,10 +40,11 @@ pub(crate) fn replacements() -> Vec<String> {
         return Vec::new();
     };
     let manifest = fs::read_to_string(root.join(STUDENT_FILES)).unwrap_or_default();
+    let packages = packages_with_part(root, part);
     let mut seen = Vec::new();
     let mut lines = Vec::new();
     for file in manifest.split('"').filter(|word| word.ends_with(".rs")) {
-        if !seen.contains(&file) {
+        if !seen.contains(&file) && !is_in_other_project(file, &packages) {
             seen.push(file);
             lines.extend(replacements_in(root, file));
         }
@@ -53,6 +56,12 @@ pub(crate) fn replacements() -> Vec<String> {
         lines.push(format!("and {omitted} more"));
     }
     lines
+}
+
+/// Whether a file belongs to a project that the tests of these packages do not run.
+fn is_in_other_project(file: &str, packages: &[String]) -> bool {
+    let project = Path::new(file).strip_prefix(PROJECTS_DIR);
+    project.is_ok_and(|project| !packages.iter().any(|package| project.starts_with(package)))
 }
 
 fn replacements_in(root: &Path, file: &str) -> Vec<String> {

@@ -10,7 +10,7 @@ use crate::text::{Row, seconds, section, with_citation};
 use crate::{early_end, thread_errors};
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
-use tracecheck::{RuleInfo, Verdict, Violation, Witness};
+use tracecheck::{RuleInfo, Verdict, Violation, Witness, escape_control};
 use tracecheck_schema::{Action, KitEvent, Node};
 
 /// Why a run failed.
@@ -137,7 +137,7 @@ fn from_ending(scenario: &Scenario, run: &Run) -> Option<Failure> {
         Ending::Wanted(_) => return None,
         Ending::Violation(violation) => from_violation(violation),
         Ending::Expectation(expectation) => from_expectation(expectation),
-        Ending::Aborted(abort) => from_abort(abort),
+        Ending::Aborted(abort) => from_abort(run, abort),
         Ending::Stuck(stuck) => {
             let rows =
                 vec![Row::new("happened", stuck.message()), Row::new("instead", stuck.remedy())];
@@ -177,14 +177,14 @@ fn from_expectation(expectation: &Expectation) -> Failure {
     Failure { loses_data: *loses_data, ..failure }
 }
 
-fn from_abort(abort: &Abort) -> Failure {
+fn from_abort(run: &Run, abort: &Abort) -> Failure {
     match abort {
         Abort::NotImplemented(stub) => {
             let rows = vec![Row::new("missing", format!("{} ({})", stub.what, stub.place))];
             Failure::new(CauseKind::NotImplemented, rows, Focus::Nothing)
         }
         Abort::Panic { node, t_ns, message, place: location } => {
-            from_panic(*node, *t_ns, message, location)
+            from_panic(run, *node, *t_ns, message, location)
         }
         Abort::Misused { node, t_ns, what, place: location } => {
             from_misuse(*node, *t_ns, *what, location.as_deref())
@@ -212,7 +212,8 @@ fn from_abort(abort: &Abort) -> Failure {
 const BORROW_ADVICE: &str = "The location is the second borrow of a `RefCell`. The first may be in \
                              a caller, or in another task that keeps it across an `.await`.";
 
-fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
+fn from_panic(run: &Run, node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
+    let message = message.lines().map(escape_control).collect::<Vec<_>>().join("\n");
     let time = seconds(t_ns);
     // Blame no node for a panic in a script, which drives its cores directly.
     let culprit = if node == Node::Run { None } else { Some(node) };
@@ -237,10 +238,11 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
     if message.contains("already borrowed") || message.contains("already mutably borrowed") {
         rows.push(Row::new("maybe", BORROW_ADVICE));
     }
-    let caption = format!(
-        "These are the last events{on_server} before the panic. A step of a Raft core that panics \
-         records none."
-    );
+    let mut caption = format!("These are the last events{on_server} before the panic.");
+    let has_raft = run.records.iter().any(|record| record.state.is_some());
+    if has_raft {
+        caption.push_str(" A step of a Raft core that panics records none.");
+    }
     rows.push(Row::new("before", caption));
     Failure::new(CauseKind::Panic, rows, focus)
 }

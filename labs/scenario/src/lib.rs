@@ -5,11 +5,11 @@
 //!
 //! From the bottom up: `scenario` defines the types; `guard` and `watchdog` run code on a dedicated
 //! thread and abandon it if it gets stuck; `run` runs a scenario once, usually in a simulated
-//! `world`; `judge` decides why it failed; `report` describes the failure with an `event_table` and
-//! the `server_states`; `stranded` adds a request without an answer, and `inspection` the failing
-//! server's fields; `judged_run` combines these steps. `process` runs the code under test in
-//! separate processes. `trials` serves `cargo test`. `machine` serves `cargo labs` and the grader,
-//! which read its output as [`mod@line`]s.
+//! `world`; `judge` decides why it failed; `report` describes the failure with an `event_table`,
+//! the `warnings` and the `server_states`; `stranded` adds a request without an answer, and
+//! `inspection` the failing server's fields; `judged_run` combines these steps. `process` runs the
+//! code under test in separate processes. `trials` serves `cargo test`. `machine` serves
+//! `cargo labs` and the grader, which read its output as [`mod@line`]s.
 //!
 //! Test binaries have their own `main`, based on libtest-mimic, so that a failure prints a full
 //! report and `cargo labs` can drive the same binary. Rejected: libtest, which can only report a
@@ -67,6 +67,7 @@ mod tool_commands;
 mod tools;
 mod trace_file;
 mod trials;
+mod warnings;
 mod watchdog;
 mod world;
 

@@ -1,9 +1,10 @@
 //! The report that students read when a run fails: one screen of plain text.
 //!
 //! The order is fixed: the purpose of the scenario, what happened and what should have happened,
-//! the violated rule, the few events that prove it, the failing server's fields, the state of every
-//! server at that time, and the commands to reproduce and inspect the run. What happened comes
-//! before the rule, because students learn about servers and messages before they learn the rules.
+//! the violated rule, the few events that prove it, the code's warnings, the failing server's
+//! fields, the state of every server at that time, and the commands to reproduce and inspect the
+//! run. What happened comes before the rule, because students learn about servers and messages
+//! before they learn the rules.
 
 use crate::guard::GuardError;
 use crate::judge::Failure;
@@ -11,7 +12,9 @@ use crate::line::CauseKind;
 use crate::questions::{self, Diagnosis};
 use crate::scenario::{Run, Scenario};
 use crate::text::{Row, shell_word, with_citation};
-use crate::{event_table, external, guarantee, hash_order, rerun, server_states, trace_file};
+use crate::{
+    event_table, external, guarantee, hash_order, rerun, server_states, trace_file, warnings,
+};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -52,14 +55,17 @@ const INDENT: &str = "  ";
 /// fields, which are cut short if the report would still not fit on a screen.
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     let diagnosis = questions::diagnose(failed.run, failure);
-    let diagnosis = diagnosis.as_ref();
+    let warnings = warnings::rows(&failed.run.records);
+    let render = |table_lines, fields: &str| {
+        render_with(failed, failure, diagnosis.as_ref(), &warnings, table_lines, fields)
+    };
 
     // Shorten the table until the report fits without the fields.
     let mut table_lines = event_table::MAX_LINES;
-    let mut without_fields = render_with(failed, failure, diagnosis, table_lines, "");
+    let mut without_fields = render(table_lines, "");
     while without_fields.lines().count() > MAX_LINES && table_lines > MIN_TABLE_LINES {
         table_lines -= TABLE_LINES_STEP;
-        without_fields = render_with(failed, failure, diagnosis, table_lines, "");
+        without_fields = render(table_lines, "");
     }
     let Some(fields) = &failure.fields else { return without_fields };
     let mut rows: Vec<&str> = fields.split_inclusive('\n').collect();
@@ -68,7 +74,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     let mut free_lines = MAX_LINES.saturating_sub(without_fields.lines().count());
     while free_lines < rows.len() && table_lines > MIN_TABLE_LINES {
         table_lines -= TABLE_LINES_STEP;
-        let length = render_with(failed, failure, diagnosis, table_lines, "").lines().count();
+        let length = render(table_lines, "").lines().count();
         free_lines = MAX_LINES.saturating_sub(length);
     }
 
@@ -80,7 +86,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         rows.truncate(free_lines - 1);
         rows.push("              …\n");
     }
-    render_with(failed, failure, diagnosis, table_lines, &rows.concat())
+    render(table_lines, &rows.concat())
 }
 
 /// Renders the report with a table of at most `table_lines` lines, and these rows of fields.
@@ -88,6 +94,7 @@ fn render_with(
     failed: &FailedRun<'_>,
     failure: &Failure,
     diagnosis: Option<&Diagnosis>,
+    warnings: &[Row],
     table_lines: usize,
     fields: &str,
 ) -> String {
@@ -114,6 +121,9 @@ fn render_with(
         out.push_str(&format!("\n{}\n", textwrap::indent(events.trim_end_matches('\n'), INDENT)));
     }
     out.push('\n');
+    for Row { label, text } in warnings {
+        append_row(&mut out, label, text);
+    }
     if !events.is_empty()
         && let Some(faults) =
             tracecheck::describe_faults(&run.records, failure.witnesses().unwrap_or_default())
@@ -143,7 +153,7 @@ fn render_with(
         let text =
             format!("A second run with the same seed produced a different trace. {difference}");
         append_row(&mut out, "differs", &text);
-        append_causes(&mut out);
+        append_causes(&mut out, scenario);
     }
     if let Some(trace) = trace {
         append_commands(&mut out, failed, failure.rule, trace);
@@ -162,13 +172,13 @@ fn render_with(
 }
 
 /// Appends the likely causes of a run that is not reproducible.
-fn append_causes(out: &mut String) {
+fn append_causes(out: &mut String, scenario: &Scenario) {
     if external::is_active() {
         append_row(out, "why", rerun::EXTERNAL_CAUSES);
         return;
     }
     append_row(out, "why", guarantee::missing_protection().unwrap_or(rerun::NONDETERMINISM_CAUSES));
-    let replacements = hash_order::replacements();
+    let replacements = hash_order::replacements(scenario.part);
     if !replacements.is_empty() {
         append_row(out, "fix", hash_order::ADVICE);
         for line in &replacements {

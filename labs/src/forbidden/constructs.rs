@@ -6,6 +6,7 @@
 //! (rust-lang/rust#57893).
 
 use super::Findings;
+use super::advice::Advice;
 use super::names::{is_path_separator, is_punct, name};
 use proc_macro2::{Delimiter, Group, Ident, Span, TokenStream, TokenTree};
 use std::collections::BTreeSet;
@@ -97,8 +98,7 @@ fn check_keyword(
             "import with `use`",
         ),
         "static" if !is_lifetime && !is_constant_table(rest) => {
-            let advice = "store it in the server, which is passed to every function; use `const` \
-                          for a fixed value";
+            let advice = Advice::SharedState.text(findings.code);
             findings.forbid(span, "`static` creates state that all servers share", advice);
         }
         "mod" if is_punct(rest.get(1), ';') => {

@@ -1,14 +1,15 @@
 //! The paths that server code must not use, along with their effects and alternatives.
 
+use super::advice::Advice;
+
 /// The message for any path that starts with one of these prefixes.
 pub(super) struct Entry {
     pub(super) paths: &'static [&'static str],
     pub(super) problem: &'static str,
-    pub(super) advice: &'static str,
+    pub(super) advice: Advice,
 }
 
-const LEAVE_TO_KIT_HINT: &str = "leave it to the kit";
-const STORE_IN_SERVER_HINT: &str = "store it in the server, which is passed to every function";
+const LEAVE_TO_KIT_HINT: Advice = Advice::Fixed("leave it to the kit");
 
 /// `core` and `alloc` count as `std`. Macros end with `!`.
 const FORBIDDEN: &[Entry] = &[
@@ -30,7 +31,7 @@ const FORBIDDEN: &[Entry] = &[
             "std::path::Path::try_exists",
         ],
         problem: "accesses files, which outlive crashes and runs",
-        advice: "to make data durable, use Raft's `Effect::Write` or the server's disk",
+        advice: Advice::Files,
     },
     Entry {
         paths: &[
@@ -42,23 +43,22 @@ const FORBIDDEN: &[Entry] = &[
             "include_bytes!",
         ],
         problem: "includes another file, which is not submitted",
-        advice: "move its contents into this file",
+        advice: Advice::Fixed("move its contents into this file"),
     },
     Entry {
         paths: &["std::net", "tokio::net", "labrpc::tcp", "tarpc::serde_transport"],
         problem: "opens connections outside the simulated network",
-        advice: "use the kit's RPCs to reach other servers",
+        advice: Advice::Network,
     },
     Entry {
         paths: &["std::process", "tokio::process", "tokio::signal"],
         problem: "starts or ends programs, and could terminate the test program itself",
-        advice: "return an error, or panic: panics are reported per server",
+        advice: Advice::Fixed("return an error, or panic: panics are reported per server"),
     },
     Entry {
         paths: &["std::thread", "tokio::runtime", "tokio::task::spawn_blocking"],
         problem: "starts or stops threads, but a server has only one",
-        advice: "use `tokio::spawn` and `tokio::time::sleep` in a service; the Raft core needs \
-                 neither",
+        advice: Advice::Threads,
     },
     Entry {
         paths: &[
@@ -68,17 +68,17 @@ const FORBIDDEN: &[Entry] = &[
             "tokio::task::LocalKey",
         ],
         problem: "creates state that all servers share",
-        advice: STORE_IN_SERVER_HINT,
+        advice: Advice::SharedState,
     },
     Entry {
         paths: &["std::env", "std::env!", "std::option_env!", "env!", "option_env!"],
         problem: "reads the machine's environment, which differs on the grading machine",
-        advice: "pass the value as an argument",
+        advice: Advice::Fixed("pass the value as an argument"),
     },
     Entry {
         paths: &["std::arch", "std::alloc::GlobalAlloc", "std::alloc::System"],
         problem: "depends on the processor or the memory allocator",
-        advice: "ordinary Rust is fast enough here",
+        advice: Advice::Fixed("ordinary Rust is fast enough here"),
     },
     Entry {
         paths: &[
@@ -95,7 +95,7 @@ const FORBIDDEN: &[Entry] = &[
             "tokio::io::stderr",
         ],
         problem: "prints output that the trace does not record",
-        advice: "call `println!` without a path, which uses the kit's version",
+        advice: Advice::Printing,
     },
     Entry {
         paths: &[
@@ -106,7 +106,7 @@ const FORBIDDEN: &[Entry] = &[
             "std::panic::update_hook",
         ],
         problem: "hides panics from the tests",
-        advice: "return an error if an operation can fail",
+        advice: Advice::Fixed("return an error if an operation can fail"),
     },
     Entry {
         paths: &[

@@ -11,6 +11,7 @@
 //! Correct code is never rejected, so constructs that also have legitimate uses are not reported.
 //! Anything this check misses is contained by the sandbox.
 
+mod advice;
 mod constructs;
 mod list;
 mod macros;
@@ -21,6 +22,7 @@ mod test_code;
 pub use review::held_for_review;
 pub(crate) use review::note;
 
+use advice::Code;
 use names::Names;
 use proc_macro2::{Span, TokenStream};
 use std::collections::BTreeMap;
@@ -55,7 +57,7 @@ pub fn find_forbidden(path: &str, text: &str) -> Vec<Finding> {
     let tokens = test_code::strip(tokens);
     let names = Names::collect(path, &tokens);
 
-    let mut findings = Findings::default();
+    let mut findings = Findings { code: Code::of(path), forbidden: BTreeMap::new() };
     constructs::scan(&tokens, &mut findings);
     names.scan(&tokens, &mut findings);
     macros::scan(&names, &tokens, &mut findings);
@@ -63,8 +65,9 @@ pub fn find_forbidden(path: &str, text: &str) -> Vec<Finding> {
 }
 
 /// Findings by location, at most one per location.
-#[derive(Default)]
 struct Findings {
+    /// What the advice must fit.
+    code: Code,
     forbidden: BTreeMap<(usize, usize), Finding>,
 }
 

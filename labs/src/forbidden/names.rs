@@ -256,7 +256,8 @@ impl Names {
 
     fn check(&self, path: &[String], span: Span, findings: &mut Findings) {
         if let Some(entry) = find(path) {
-            findings.forbid(span, format!("`{}` {}", path.join("::"), entry.problem), entry.advice);
+            let advice = entry.advice.text(findings.code);
+            findings.forbid(span, format!("`{}` {}", path.join("::"), entry.problem), advice);
         }
     }
 }

@@ -29,8 +29,29 @@ fn findings_have_a_location_an_effect_and_an_alternative() {
     assert_eq!(
         findings(text),
         ["2:15: `std::fs::read` accesses files, which outlive crashes and runs; to make data \
-             durable, use Raft's `Effect::Write` or the server's disk"]
+             durable, use Raft's `Effect::Write`"]
     );
+}
+
+#[test]
+fn advice_fits_the_lab() {
+    let text = "use std::{fs, net, thread}; static N: Cell<u8> = 0; thread_local! {}";
+    let project = ["node.store", "node.connect", "tokio::spawn", "`Rc`", "`Rc`"];
+    for (path, expected) in [
+        ("labs/projects/lab0a/src/detector.rs", project),
+        ("labs/projects/lab0b2/src/core/raft.rs", project),
+        ("labs/projects/lab0b/src/mapreduce.rs", ["job.write", "node.", "tokio", "`Rc`", "`Rc`"]),
+        ("kvserver/src/alone.rs", ["in memory", "RPCs", "tokio::spawn", "field", "field"]),
+        (CORE, ["Effect::Write", "Effect::Send", "Effect::SetTimer", "field", "field"]),
+        ("raft/wal/src/recover.rs", ["argument"; 5]),
+    ] {
+        let findings = find_forbidden(path, text);
+        assert_eq!(findings.len(), expected.len(), "{findings:?}");
+        for (finding, phrase) in findings.iter().zip(expected) {
+            assert!(finding.advice.contains(phrase), "{path}:{finding}");
+            assert!(path == CORE || !finding.advice.contains("Raft"), "{path}:{finding}");
+        }
+    }
 }
 
 #[test]

@@ -1,10 +1,12 @@
 //! Finds the name that a rule probably means.
 
 use std::collections::BTreeSet;
-use tracecheck_judge::wording::join_and;
+use tracecheck_judge::wording::{ellipsize, join_and};
 
 /// The number of names that a hint lists.
 const MAX_LISTED: usize = 8;
+/// The width of a listed name. An event's name is its message, which can be long.
+const MAX_NAME_WIDTH: usize = 30;
 
 /// Returns the closest name that differs by no more than a typo. `Put failed` and `Get failed`, or
 /// `Phase 1` and `Phase 2`, differ on purpose.
@@ -53,8 +55,8 @@ pub(crate) fn is_certain_typo(name: &str, other: &str) -> bool {
 
 /// Returns a sentence that suggests a similar name, or else lists the known ones.
 pub(crate) fn suggest(similar: Option<&str>, known: &BTreeSet<&str>, quote: char) -> String {
-    let mut names: Vec<String> =
-        known.iter().take(MAX_LISTED).map(|name| format!("{quote}{name}{quote}")).collect();
+    let listed = known.iter().take(MAX_LISTED).map(|name| ellipsize(name, MAX_NAME_WIDTH));
+    let mut names: Vec<String> = listed.map(|name| format!("{quote}{name}{quote}")).collect();
     if known.len() > MAX_LISTED {
         names.push("others".to_owned());
     }

@@ -3,7 +3,7 @@
 use crate::cluster::{Additions, FailedRequirement};
 use labrpc::schema::KitEvent;
 use protocol::{Rule, Trace, Violation};
-use scenario::{Ending, Run, catch_panic};
+use scenario::{Abort, Ending, Run, catch_panic};
 use std::sync::LazyLock;
 use tracecheck::{RuleInfo, Verdict};
 use tracecheck_rules::recorded::{function_in_tests, rules_event};
@@ -42,6 +42,7 @@ pub(crate) fn add(run: &mut Run, rules: &'static [Rule], additions: &Additions) 
     }
 
     let failure = additions.failure.take();
+    let requirement = failure.as_ref().map(|failure| failure.requirement);
     if let Some(FailedRequirement { requirement, violation }) = failure {
         run.verdicts.push(requirement, trace.verdict(requirement, Err(violation)));
     }
@@ -55,7 +56,7 @@ pub(crate) fn add(run: &mut Run, rules: &'static [Rule], additions: &Additions) 
     if !histories.borrow().is_empty() {
         declare_linearizability(run, rules);
     }
-    stop_at_first_violation(run, rules);
+    stop_at_first_violation(run, rules, requirement);
 }
 
 fn panicked(culprit: &str, panic: &str) -> Violation {
@@ -73,15 +74,29 @@ fn declare_linearizability(run: &mut Run, rules: &[Rule]) {
 }
 
 /// Cuts the run off at its first violation. What follows is often only a consequence, including a
-/// timeout or a panic.
-fn stop_at_first_violation(run: &mut Run, rules: &[Rule]) {
+/// timeout or a panic. `requirement` is the one with which the test has ended the run, if any.
+fn stop_at_first_violation(run: &mut Run, rules: &[Rule], requirement: Option<&RuleInfo>) {
+    // A rule without witnesses may have failed only because something else ended the run early.
+    let is_interrupted =
+        !matches!(run.ending, Ending::Completed | Ending::Aborted(Abort::TimeUp(_)));
+    let may_be_consequence = |violation: &tracecheck::Violation| {
+        is_interrupted
+            && violation.witnesses.is_empty()
+            && rules.iter().any(|rule| rule.info == *violation.rule)
+    };
     let first = run
         .verdicts
         .failed()
+        .filter(|violation| !may_be_consequence(violation))
         .map(|violation| (records_needed(run, rules, violation), violation))
         .min_by_key(|(end, _)| *end);
     let Some((end, violation)) = first else { return };
     run.ending = Ending::Violation(violation.clone());
+
+    // The test has judged everything up to the end, which can be long after the last witness.
+    if requirement == Some(violation.rule) {
+        return;
+    }
     run.records.truncate(end);
     run.virtual_ns = run.records.last().map_or(0, |record| record.t_ns);
 }

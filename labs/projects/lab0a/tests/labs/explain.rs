@@ -26,6 +26,7 @@ impl<'a> Calls<'a> {
         for record in records.filter(|record| record.server() == Some(observer)) {
             match record.event {
                 Event::NodeStart {} => calls = Calls::default(),
+                Event::RpcSend { ref method, .. } if method.starts_with("cancel ") => {}
                 Event::RpcSend { to, is_reply: false, .. } if to == peer.into() => {
                     calls.sent.push(record);
                 }

@@ -222,18 +222,24 @@ fn check_verdicts(trace: &Trace<'_>, tested: Broken) -> Result<usize, Violation>
         match (specimen.fault, rule.apply(&part)) {
             (Some((broken, _)), _) if broken != tested => {}
             (_, Err(error)) if error.is_undecided => {
-                return Err(Violation::new(format!("Cannot use your rule: {}", error.message)));
+                let violation = Violation::new(format!("Cannot use your rule: {}", error.message));
+                return Err(with_ping(violation, &part, subject(&part, tested)));
             }
             (None, Err(mut violation)) => {
                 violation.message =
                     format!("Your rule rejects a correct detector: {}", violation.message);
-                return Err(violation);
+                let at = violation.witnesses.first().map(|witness| witness.at);
+                let rejected = part.events.iter().find(|event| Some(event.stamp()) == at);
+                return Err(with_ping(violation, &part, rejected));
             }
             (Some((_, fault)), Ok(_)) => {
                 let mut violation =
                     Violation::new(format!("Your rule accepts a faulty detector: {fault}."));
+                let faulty = subject(&part, tested).map(Event::stamp);
                 for event in &part.events {
-                    violation = violation.shown_by(event, "");
+                    let note =
+                        if Some(event.stamp()) == faulty { "should be rejected" } else { "" };
+                    violation = violation.shown_by(event, note);
                 }
                 return Err(violation);
             }
@@ -241,4 +247,26 @@ fn check_verdicts(trace: &Trace<'_>, tested: Broken) -> Result<usize, Violation>
         }
     }
     Ok(SPECIMENS.len())
+}
+
+/// Returns s1's first event that the rule must check. In a faulty detector, it breaks the rule.
+fn subject<'a>(detector: &'a Trace<'_>, tested: Broken) -> Option<&'a Event> {
+    let name = match tested {
+        Broken::Evidence => "Trusted",
+        Broken::Completion => "Pinged",
+    };
+    detector.events.iter().find(|event| event.name == name && event.node == Server(1).into())
+}
+
+/// Adds all events of the ping that `event` belongs to.
+fn with_ping(mut violation: Violation, detector: &Trace<'_>, event: Option<&Event>) -> Violation {
+    let Some(event) = event else { return violation };
+    for other in &detector.events {
+        let is_equal = |field| other.fields.get(field) == event.fields.get(field);
+        let is_shown = violation.witnesses.iter().any(|witness| witness.at == other.stamp());
+        if ["observer", "peer", "round"].into_iter().all(is_equal) && !is_shown {
+            violation = violation.shown_by(other, "");
+        }
+    }
+    violation
 }

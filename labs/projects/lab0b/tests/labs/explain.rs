@@ -1,12 +1,18 @@
-//! Finds out what is wrong with a run, and says it in one sentence.
+//! Finds out what is wrong with a run, and says it in a sentence or two.
 
 use crate::world::{Access, Call, Operation, Task, World};
 use lab0b::COORDINATOR;
 use lab0b::job::{KeyValue, output_name};
 use labrpc::schema::Stamp;
 use protocol::{Server, Violation};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
+
+/// The number of existing files that a report lists for a missing one.
+const MAX_LISTED_FILES: usize = 3;
+/// The number of events that a report shows after a worker's last file.
+const FOLLOWING_EVENTS: u64 = 3;
 
 /// Describes the latest operation, which met a file whose write had not completed.
 pub(crate) fn incomplete(world: &World, action: &str, write: Stamp) -> Violation {
@@ -52,8 +58,11 @@ pub(crate) fn wrong_output(
     }
 
     let key = world.job.keys_of(partition).find(|key| !keys.contains(key))?;
-    let problem = format!("{name} lacks the key {key:?} of {}", world.job.groups[key][0]);
-    let cause = misread_file(world, writer).or_else(|| dropped_key(world, writer, key));
+    let source = &world.job.groups[key][0];
+    let problem = format!("{name} lacks the key {key:?} of {source}");
+    let cause = misread_file(world, writer)
+        .or_else(|| dropped_key(world, writer, key))
+        .or_else(|| unread_file(world, writer, key, source));
     Some(with_cause(&problem, cause))
 }
 
@@ -87,7 +96,8 @@ fn wrong_value(world: &World, name: &str, key: &str, value: &str) -> Violation {
         times(count(values, source)),
         times(count(expected, source))
     );
-    with_cause(&problem, misread_file(world, worker)).shown_at(call.record, "wrong values")
+    let cause = misread_file(world, worker).or_else(|| unread_file(world, worker, key, source));
+    with_cause(&problem, cause).shown_at(call.record, "wrong values")
 }
 
 fn times(count: usize) -> String {
@@ -109,9 +119,15 @@ fn misread_file(world: &World, worker: Server) -> Option<Violation> {
         let file = &read.file;
         let history: Vec<_> = operations.iter().filter(|other| other.file == *file).collect();
         let removal = history.iter().rfind(|other| other.access == Access::Remove);
-        let twin = reads.iter().find(|other| other.file == *file && other.record != read.record);
+        let twin = reads.iter().find(|other| {
+            other.file == *file && other.access == Access::Read && other.record != read.record
+        });
 
         let cause = if read.access == Access::FailedRead {
+            // A worker may wait for a file, or check whether its task is already done.
+            if twin.is_some() || is_output(world, file) {
+                continue;
+            }
             match removal {
                 Some(Operation { server, record, .. }) => {
                     let cause = format!("{worker} did not find {file}, which {server} had removed");
@@ -122,7 +138,7 @@ fn misread_file(world: &World, worker: Server) -> Option<Violation> {
         } else if let Some(twin) = twin {
             Violation::new(format!("{worker} read {file} twice"))
                 .shown_at(twin.record, "read again")
-        } else if (0..world.job.shape.partitions).any(|partition| output_name(partition) == *file) {
+        } else if is_output(world, file) {
             Violation::new(format!("{worker} read the output file {file}"))
         } else if let Some(cause) = overwritten(&history) {
             cause
@@ -134,12 +150,35 @@ fn misread_file(world: &World, worker: Server) -> Option<Violation> {
     None
 }
 
+fn is_output(world: &World, file: &str) -> bool {
+    (0..world.job.shape.partitions).any(|partition| output_name(partition) == file)
+}
+
+/// Looks for a file with this pair, unless the worker has read one.
+fn unread_file(world: &World, worker: Server, key: &str, value: &str) -> Option<Violation> {
+    let state = world.state.borrow();
+    let has_pair = |name: &String| {
+        let Some(file) = state.files.get(name) else { return false };
+        file.borrow().pairs.iter().any(|pair| pair.key == key && pair.value == value)
+    };
+    let mut operations = state.operations.iter().filter(|operation| has_pair(&operation.file));
+    if operations.clone().any(|read| read.server == worker && read.access == Access::Read) {
+        return None;
+    }
+    let Operation { file, record, .. } = operations.rfind(creates_file)?;
+    let cause = format!("{worker} did not read {file}, which has that pair");
+    Some(Violation::new(cause).shown_at(*record, "not read"))
+}
+
+fn creates_file(operation: &&Operation) -> bool {
+    matches!(operation.access, Access::Write | Access::Rename)
+}
+
 /// Looks for two map tasks among the operations that have created one file.
 fn overwritten(history: &[&Operation]) -> Option<Violation> {
-    let mut writes = history.iter().filter(|write| {
-        matches!(write.access, Access::Write | Access::Rename)
-            && matches!(write.task, Some(Task::Map(_)))
-    });
+    let mut writes = history
+        .iter()
+        .filter(|write| creates_file(write) && matches!(write.task, Some(Task::Map(_))));
     let first = writes.next()?;
     let second = writes.find(|write| write.task != first.task)?;
     let cause = format!("{} and {} both wrote {}", first.task?, second.task?, first.file);
@@ -184,7 +223,12 @@ pub(crate) fn early_return(world: &World, record: Stamp) -> Option<Violation> {
             "`coordinator` returned without {name}, but a partition without keys needs an empty file."
         ))
     } else {
-        with_cause(&format!("`coordinator` returned without {name}"), Some(find_cause(world)))
+        let problem = format!("`coordinator` returned without {name}");
+        let violation = with_cause(&problem, Some(find_cause(world)));
+        match missing_file(world) {
+            Some(missing) => join(violation, missing),
+            None => violation,
+        }
     };
     Some(violation.shown_at(record, "too early"))
 }
@@ -193,11 +237,101 @@ pub(crate) fn early_return(world: &World, record: Stamp) -> Option<Violation> {
 pub(crate) fn stuck(world: &World, waited: Duration) -> Violation {
     let problem = format!("The job did not finish within {} s", waited.as_secs());
     let violation = with_returned_workers(world, with_cause(&problem, Some(find_cause(world))));
-    let coordinator = world.cluster.sim.recorder(COORDINATOR.into());
-    match coordinator.and_then(|recorder| recorder.last()) {
+    if let Some(missing) = missing_file(world) {
+        return join(violation, missing);
+    }
+
+    // If nothing else stands out, show where the work has stopped.
+    let violation =
+        if violation.witnesses.is_empty() { with_last_work(world, violation) } else { violation };
+    match last_event(world, COORDINATOR) {
         Some(last) => violation.shown_at(last, "the coordinator's last event"),
         None => violation,
     }
+}
+
+/// Appends a second sentence, with its witnesses.
+fn join(mut first: Violation, second: Violation) -> Violation {
+    first.message = format!("{} {}", first.message, second.message);
+    first.witnesses.extend(second.witnesses);
+    first
+}
+
+fn last_event(world: &World, server: Server) -> Option<Stamp> {
+    world.cluster.sim.recorder(server.into())?.last()
+}
+
+/// Adds the last file that was created, and what its server did next, such as reporting the task.
+/// If there is no file, adds a worker's last event.
+fn with_last_work(world: &World, mut violation: Violation) -> Violation {
+    let state = world.state.borrow();
+    let Some(&Operation { server, record, .. }) = state.operations.iter().rfind(creates_file)
+    else {
+        let mut workers =
+            world.cluster.servers().into_iter().filter(|server| *server != COORDINATOR);
+        return match workers.find_map(|worker| last_event(world, worker)) {
+            Some(last) => violation.shown_at(last, "this worker's last event"),
+            None => violation,
+        };
+    };
+
+    if let Some(last) = last_event(world, server).filter(|last| last.inc == record.inc) {
+        for seq in record.seq + 1..=last.seq.min(record.seq + FOLLOWING_EVENTS) {
+            violation = violation.shown_at(Stamp { seq, ..record }, "");
+        }
+    }
+    violation.shown_at(record, "the last file")
+}
+
+/// Describes the last failed operation on a file that has not been created since.
+fn missing_file(world: &World) -> Option<Violation> {
+    missing_output(world)?;
+    let state = world.state.borrow();
+    let mut created = BTreeSet::new();
+    for operation in state.operations.iter().rev() {
+        let Operation { server, access, file, record, .. } = operation;
+        if creates_file(&operation) {
+            created.insert(file);
+        }
+        let action = match access {
+            _ if created.contains(file) => continue,
+            // A worker may check whether its task is already done.
+            Access::FailedRead if !is_output(world, file) => "read",
+            Access::FailedRename => "rename",
+            _ => continue,
+        };
+        let failure = Violation::new(format!("{server} failed to {action} {file},"));
+        return Some(join(failure.shown_at(*record, "no such file"), why_missing(world, file)));
+    }
+    None
+}
+
+/// Returns the end of a sentence about a file that does not exist.
+fn why_missing(world: &World, file: &str) -> Violation {
+    let state = world.state.borrow();
+    if let Some(index) =
+        state.operations.iter().rposition(|write| write.file == file && creates_file(&write))
+    {
+        let is_removal = |other: &&Operation| other.file == file && other.access == Access::Remove;
+        return match state.operations[index..].iter().find(is_removal) {
+            Some(Operation { server, record, .. }) => {
+                Violation::new(format!("which {server} has removed.")).shown_at(*record, "removed")
+            }
+            None => Violation::new("which had already been renamed."),
+        };
+    }
+
+    // The names that begin alike reveal a typo, or a file that was never renamed.
+    let common_length =
+        |name: &str| name.bytes().zip(file.bytes()).take_while(|(a, b)| a == b).count();
+    let mut names: Vec<&str> = state.files.keys().map(String::as_str).collect();
+    names.sort_by_key(|name| Reverse(common_length(name)));
+    names.truncate(MAX_LISTED_FILES);
+    let mut message = "which no server has created.".to_owned();
+    if !names.is_empty() {
+        message += &format!(" Existing files include {}.", names.join(", "));
+    }
+    Violation::new(message)
 }
 
 /// Adds the workers that have stopped working, and the last thing that the first of them saw.
@@ -224,14 +358,34 @@ fn find_cause(world: &World) -> Violation {
     }
 
     let task = Task::Reduce(partition);
-    match state.calls.iter().rfind(|call| call.task == task) {
-        None => Violation::new(format!("no worker has called `reduce` for partition {partition}")),
-        Some(Call { worker, record, .. }) => abandoned(world, task).unwrap_or_else(|| {
-            let name = output_name(partition);
-            let cause =
-                format!("{worker} has called `reduce` for {name}, but that file is missing");
-            Violation::new(cause).shown_at(*record, "the last call")
-        }),
+    let name = output_name(partition);
+    let Some(Call { worker, record, .. }) = state.calls.iter().rfind(|call| call.task == task)
+    else {
+        return Violation::new(if !is_reducing {
+            let (calls, inputs) = (state.calls.len(), world.job.shape.inputs);
+            format!(
+                "the workers have called `map` {} for the {inputs} inputs, but never `reduce`",
+                times(calls)
+            )
+        } else if world.job.keys_of(partition).next().is_none() {
+            format!("no worker has written {name}, whose partition has no keys")
+        } else {
+            format!("no worker has called `reduce` for partition {partition}")
+        });
+    };
+    if let Some(cause) = abandoned(world, task) {
+        return cause;
+    }
+
+    let called = format!("{worker} has called `reduce` for {name}");
+    let mut writes = state.operations.iter().filter(creates_file);
+    match writes.rfind(|write| write.server == *worker && write.task == Some(task)) {
+        Some(Operation { file, record, .. }) if *file != name => {
+            Violation::new(format!("{called}, but its last file in that task is named {file}"))
+                .shown_at(*record, format!("not {name}"))
+        }
+        _ => Violation::new(format!("{called}, but that file is missing"))
+            .shown_at(*record, "the last call"),
     }
 }
 
@@ -251,6 +405,15 @@ fn abandoned(world: &World, task: Task) -> Option<Violation> {
     let state = world.state.borrow();
     let index = state.calls.iter().rposition(|call| call.task == task)?;
     let Call { worker, record, ended, .. } = state.calls[index];
+
+    // An earlier attempt may have done the work. For `reduce`, the missing output shows otherwise.
+    let is_undisturbed = |(index, call): (usize, &Call)| {
+        call.task == task && call.ended.is_some() && !state.interrupted.contains_key(&index)
+    };
+    if matches!(task, Task::Map(_)) && state.calls.iter().enumerate().any(is_undisturbed) {
+        return None;
+    }
+
     let cause = match state.interrupted.get(&index) {
         Some(fault) => format!("no worker has run {task} since {worker} {fault} it"),
         None if ended.is_none() => format!("{worker} has not finished {task}"),

@@ -92,6 +92,7 @@ pub(crate) enum Access {
     Write,
     /// Another file has got this name.
     Rename,
+    FailedRename,
     Remove,
 }
 
@@ -367,7 +368,7 @@ impl World {
             if let Some(cause) = explain::unfinished_map(self) {
                 info!("Note: {}", cause.message);
             }
-            info!(file = name, "Read finds no file");
+            tracing::warn!(file = name, "Read finds no file");
             self.log(server, Access::FailedRead, name);
             return Response::NotFound;
         };
@@ -384,7 +385,8 @@ impl World {
 
     fn rename(&self, server: Server, from: &str, to: &str) -> Response {
         let Some(file) = self.state.borrow_mut().files.remove(from) else {
-            info!(file = from, "Rename finds no file");
+            tracing::warn!(file = from, to, "Rename finds no file");
+            self.log(server, Access::FailedRename, from);
             return Response::NotFound;
         };
         info!(from, to, "Rename");
