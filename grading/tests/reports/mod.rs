@@ -40,14 +40,17 @@ fn check_report(report: &str) -> Option<String> {
         report.lines().filter(|line| !is_copyable(line)).map(|line| line.chars().count()).max();
     let (name, seed) = parse_run(report)?;
     let parts = ["\n  tried  ", &format!("\n  replay      cargo labs replay {name} {seed}\n")];
+    // In lab 0, the rule quotes the handout. That is both the expectation and its source.
+    let quotes_handout = name.starts_with("lab0") && report.contains("\n  rule  ");
     // The expected behaviour, the contradicting evidence or, for a panic, the preceding events.
-    let has_expectation =
-        ["\n  should  ", "\n  but  ", "\n  before  "].iter().any(|part| report.contains(part));
+    let has_expectation = quotes_handout
+        || ["\n  should  ", "\n  but  ", "\n  before  "].iter().any(|part| report.contains(part));
     // A citation may wrap onto the next line.
     let words = report.split_whitespace().collect::<Vec<&str>>().join(" ");
-    let has_source = ["§", "Figure", "the course's design", "Raft", "Lab 1"]
-        .iter()
-        .any(|source| words.contains(source));
+    let has_source = quotes_handout
+        || ["§", "Figure", "the course's design", "Raft", "Lab 1"]
+            .iter()
+            .any(|source| words.contains(source));
     if max_width > Some(MAX_COLUMNS) {
         Some(format!("has a line of {} columns", max_width.unwrap_or_default()))
     } else if report.lines().count() > MAX_LINES {

@@ -167,8 +167,11 @@ fn ending(outcome: Outcome, violation: Option<Violation>, unmet: Option<Expectat
         (Outcome::Completed, None, Some(unmet)) => Ending::Expectation(unmet),
         (Outcome::Completed, None, None) => Ending::Completed,
         (Outcome::Aborted(abort), None, _) => Ending::Aborted(abort),
-        (Outcome::Stopped, None, _) => {
-            unreachable!("only the judge stops a run, and it returns a violation")
-        }
+        (Outcome::Stopped, None, _) => Ending::Expectation(crate::scenario::unmet(
+            "the test",
+            "The test's own watcher stopped the run.",
+            "The function that is passed to `Sim::watch` should return false to let the run finish.",
+            Vec::new(),
+        )),
     }
 }

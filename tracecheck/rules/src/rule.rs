@@ -57,7 +57,8 @@ pub struct RuleBuilder {
 }
 
 impl RuleBuilder {
-    /// Applies the rule separately to events whose values in these fields print alike.
+    /// Applies the rule separately to events whose values in these fields print alike. Name all
+    /// fields in one call: a second call replaces the first.
     ///
     /// The field `node` is the recording node, unless the event has a field of that name.
     /// `raftlab::node` is always the recording node.
@@ -154,7 +155,11 @@ impl Rule {
             (Kind::NeverBoth(a, b), _) => rule.never_both(trace, a, b),
             (Kind::Liveness(kind), _) => rule.liveness(trace, kind),
             (_, Some(function)) => self.check_key(trace).and_then(|()| function(trace)),
-            (_, None) => Err(Violation::undecided("its function is not available.".to_owned())),
+            (_, None) => Err(Violation::undecided(
+                "its function is not available. Use a kind of rule, such as `only_after` or \
+                 `leads_to`, instead of `check`."
+                    .to_owned(),
+            )),
         };
         judgement.map_err(|violation| self.add_related(trace, violation))
     }

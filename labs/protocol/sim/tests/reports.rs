@@ -50,6 +50,11 @@ async fn fail_later(cluster: Cluster) {
     cluster.fail("progress", "", Violation::new("Nothing happened.").shown_at(start, "since"));
 }
 
+async fn stop(cluster: Cluster) {
+    cluster.sim.watch(|_| true);
+    sleep(ms(500)).await;
+}
+
 fn never_closed(trace: &Trace<'_>) -> Result<usize, Violation> {
     match trace.named("Opened").next() {
         Some(event) if trace.is_complete => Err(Violation::new("It is open.").shown_by(event, "")),
@@ -85,5 +90,6 @@ pub(crate) fn cases() -> Vec<Case> {
             ..judged("reports_08_flood", rule.at_most_once("Closed"),
                 &[r"s: lost \u{1b}[2J", "the lease", "has 1997 more warnings", "…\", \"skipping"])
         },
+        case(Test::new("reports_09_stopped", "", stop), vec![], &["watcher stopped the run"]),
     ]
 }

@@ -135,6 +135,8 @@ impl Actor {
         for (number, specimen) in (1..).zip(&SPECIMENS) {
             let Some(steps) = specimen.steps.get(usize::from(self.me.0) - 1) else { return };
             sleep_until(start + Duration::from_secs(number)).await;
+            // Reports also show the preceding events, which belong to another detector.
+            info!("Detector {number} begins");
             for step in *steps {
                 self.perform(*step, number * ROUNDS_PER_SPECIMEN).await;
             }

@@ -245,6 +245,10 @@ pub(crate) fn stuck(world: &World, waited: Duration) -> Violation {
     let violation =
         if violation.witnesses.is_empty() { with_last_work(world, violation) } else { violation };
     match last_event(world, COORDINATOR) {
+        Some(start) if start.seq == 1 => {
+            let silence = Violation::new("The coordinator has handled no call since it started.");
+            join(violation, silence.shown_at(start, "the coordinator's last event"))
+        }
         Some(last) => violation.shown_at(last, "the coordinator's last event"),
         None => violation,
     }
