@@ -196,10 +196,13 @@ fn without_protection_hash_maps_are_located() {
     let root = temp_dir();
     let source = "// A HashMap\nuse std::collections::HashMap;\nstruct MyHashMap;\ntype Votes = \
                   HashSet<u8>;\n";
-    let list = "files = [\"labs/core.rs\"]\nfiles = [\"labs/core.rs\", \"labs/missing.rs\"]\n";
+    let list = "files = [\"labs/core.rs\"]\nfiles = [\"labs/core.rs\", \"labs/missing.rs\"]\n\
+                files = [\"labs/projects/other/core.rs\"]\n";
     let labs = root.path().join("labs");
-    std::fs::create_dir(&labs).expect("the folder is writable");
-    for (name, content) in [("core.rs", source), ("student-files.toml", list)] {
+    std::fs::create_dir_all(labs.join("projects/other")).expect("the folder is writable");
+    for (name, content) in
+        [("core.rs", source), ("projects/other/core.rs", source), ("student-files.toml", list)]
+    {
         std::fs::write(labs.join(name), content).expect("the folder is writable");
     }
     let environment = [("RAFTLAB_FAKE", "habits"), ("RAFTLAB_UNPROTECTED", "1")];
