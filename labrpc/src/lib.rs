@@ -1,25 +1,46 @@
 //! A node's interface to its environment: remote calls, time, randomness, a disk, and a recorder.
 //!
 //! ```
-//! use labrpc::real::{self, HostOptions, RealHost};
-//! use labrpc::{Host, schema::Node};
-//! use std::time::Duration;
+//! use labrpc::schema::{Node, Server};
+//! use labrpc::tcp::{self, Connection, Listener, Options};
+//! use labrpc::{End, ServiceHandler, context, real};
+//! use std::rc::Rc;
+//! use tarpc::context::Context;
 //!
-//! // The same function runs in a simulation, where the seed decides how long it waits.
-//! async fn back_off(host: &dyn Host) {
-//!     let pause = Duration::from_millis(host.draw(10..=20));
-//!     host.sleep_until(host.now() + pause).await;
+//! #[tarpc::service]
+//! trait Greeter {
+//!     async fn greet(name: String) -> String;
 //! }
 //!
-//! let host = RealHost::without_disk(Node::Client(1), 1, HostOptions::default(), false)?;
-//! real::run(back_off(&*host))?;
-//! assert!(host.now() >= Duration::from_millis(10));
-//! # Ok::<(), std::io::Error>(())
+//! #[derive(Clone)]
+//! struct English;
+//!
+//! impl Greeter for English {
+//!     async fn greet(self, _: Context, name: String) -> String {
+//!         format!("Hello, {name}!")
+//!     }
+//! }
+//!
+//! async fn serve_and_call() -> Result<String, Box<dyn std::error::Error>> {
+//!     // These nodes record no trace, so their messages have no stamps.
+//!     let handler = ServiceHandler::new(Server(1).into(), Rc::new(|| None), English.serve());
+//!     let server = tcp::serve(Listener::bind("127.0.0.1:0").await?, handler);
+//!
+//!     // In a simulation, `End::over_wire` gives the same type of client.
+//!     let connection = Connection::new(server.local_addr(), Options::default());
+//!     let end = End::over_tcp(Node::Client(1), Rc::new(|| None), connection);
+//!     Ok(GreeterClient::from(end).greet(context(), "Ada".to_owned()).await?)
+//! }
+//!
+//! let greeting = real::run(serve_and_call())?;
+//! assert_eq!(greeting?, "Hello, Ada!");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
 //! This crate defines the interfaces ([`Host`], [`End`], [`Disk`], [`Recorder`]) and their real
 //! implementations: calls over TCP ([`tcp`]), clock and files ([`real`]). The simulation lives in
-//! `labrpc-sim`, which is not a dependency of this crate.
+//! `labrpc-sim`, which is not a dependency of this crate. `labs/book/src/tarpc.md` lists the
+//! differences from tarpc.
 //!
 //! Invariants
 //! - Code that uses these interfaces cannot tell whether it is running in a simulation.
@@ -38,6 +59,7 @@ mod handling;
 mod host;
 mod inspect;
 mod jsonl;
+mod no_reply;
 mod packet;
 mod printed;
 pub mod private;
@@ -59,6 +81,7 @@ pub use host::Host;
 #[doc(hidden)]
 pub use inspect::{Inspector, inspect, set_inspector};
 pub use jsonl::{JsonLines, emit};
+pub use no_reply::{CANCELLATION_SERVICE, NoReply};
 pub use packet::{Packet, decode, encode};
 pub use printed::{PrintHook, offer_prints, print};
 pub use recorder::{Recorder, Sink, current_cause, with_cause, with_cause_sync};

@@ -28,9 +28,10 @@ impl<T: tarpc::RequestName> tarpc::RequestName for Packet<T> {
 #[track_caller]
 pub fn encode<T: Serialize>(message: &T) -> Vec<u8> {
     // Most messages fit, and growing from zero would copy them several times.
-    postcard::to_io(message, Vec::with_capacity(64)).unwrap_or_else(|error| {
-        panic!("postcard cannot serialize `{}`: {error}", std::any::type_name::<T>())
-    })
+    match postcard::to_io(message, Vec::with_capacity(64)) {
+        Ok(bytes) => bytes,
+        Err(error) => panic!("postcard cannot serialize `{}`: {error}", std::any::type_name::<T>()),
+    }
 }
 
 /// Deserializes a message.

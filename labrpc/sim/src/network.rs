@@ -9,11 +9,10 @@ use crate::nodes::Nodes;
 use crate::plan::FaultCounter;
 use crate::random::Stream;
 use labrpc::schema::{Event, Kind, Node};
-use labrpc::{LocalBoxFuture, Packet, Recorder, Wire};
+use labrpc::{CANCELLATION_SERVICE, LocalBoxFuture, NoReply, Packet, Recorder, Wire};
 use raftlab_types::sorted::SortedMap;
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
-use std::io;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
@@ -27,7 +26,7 @@ pub type Describe = fn(&[u8], bool) -> Option<Kind>;
 /// Network traffic since the start of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Number of requests sent, including lost ones. Duplicates are not counted.
+    /// Number of requests sent, including lost ones. Duplicates and cancellations are not counted.
     pub rpcs: u64,
     /// Bytes of requests and replies sent, not counting stamps.
     pub bytes: u64,
@@ -44,6 +43,8 @@ pub(crate) struct Network {
     pub(crate) interceptor: RefCell<Option<Interceptor>>,
     rng: RefCell<Stream>,
     counters: RefCell<Counters>,
+    /// The cancellations that were not counted as requests.
+    cancellations: Cell<u64>,
     /// The requests that each node has sent to each service.
     sent_requests: RefCell<SortedMap<(Node, &'static str), Counters>>,
 }
@@ -65,6 +66,7 @@ impl Network {
             interceptor: RefCell::default(),
             rng: RefCell::new(Stream::new(seed, "network")),
             counters: RefCell::default(),
+            cancellations: Cell::default(),
             sent_requests: RefCell::default(),
         }
     }
@@ -97,7 +99,12 @@ impl Network {
     /// Adds a request to the total traffic, and to that from its sender to `service`.
     pub(crate) fn count_request(&self, from: Node, service: &'static str, bytes: usize) {
         let mut total = self.counters.borrow_mut();
-        total.rpcs += 1;
+        // Each call pays for one cancellation, so that they cannot carry unlimited traffic.
+        if service == CANCELLATION_SERVICE && self.cancellations.get() < total.rpcs {
+            self.cancellations.set(self.cancellations.get() + 1);
+        } else {
+            total.rpcs += 1;
+        }
         total.bytes += bytes as u64;
 
         let mut sent_requests = self.sent_requests.borrow_mut();
@@ -342,6 +349,10 @@ impl Call {
 
     /// Puts the reply on its link.
     fn reply(self: Rc<Self>, response: Result<Packet<Vec<u8>>, ServerError>) {
+        if response.as_ref().is_err_and(|error| *error == NoReply::Unwanted.error()) {
+            return;
+        }
+
         let network = &self.wire.network;
         let (from, to) = self.sender_and_receiver(Leg::Reply);
         let packet = response.as_ref().ok();
@@ -445,8 +456,7 @@ impl Call {
     fn fail(&self) {
         let delay = self.draw_time_to_failure();
         let slot = self.slot.clone();
-        let error =
-            RpcError::Server(ServerError::new(io::ErrorKind::TimedOut, "no answer".to_owned()));
+        let error = RpcError::Server(NoReply::Lost.error());
         self.wire.network.schedule(delay, move || slot.fill(Err(error)));
     }
 }

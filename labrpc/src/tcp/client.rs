@@ -98,7 +98,6 @@ struct PendingCall<'a, Resp> {
     socket: Rc<Socket<Resp>>,
     /// The socket's number of replies when the call was sent.
     replies_before: u64,
-    sent_at: Instant,
 }
 
 impl<Resp> PendingCall<'_, Resp> {
@@ -116,7 +115,7 @@ impl<Resp> Drop for PendingCall<'_, Resp> {
     fn drop(&mut self) {
         // Check for a silent socket here too. A caller with a shorter timeout than the
         // connection's drops the call before `send` would check.
-        if self.sent_at.elapsed() >= MAX_SILENCE {
+        if self.socket.calls.silence() >= MAX_SILENCE {
             self.abandon_socket_if_silent();
         }
     }
@@ -177,12 +176,8 @@ where
         let mut pending = None;
         let call_future = async {
             let socket = self.socket().await.map_err(|error| RpcError::Send(Box::new(error)))?;
-            let call = PendingCall {
-                shared: &self.shared,
-                replies_before: socket.replies.get(),
-                socket,
-                sent_at: Instant::now(),
-            };
+            let call =
+                PendingCall { shared: &self.shared, replies_before: socket.replies.get(), socket };
             let call = pending.insert(call);
             let result = call.socket.calls.call(request).await;
             // Even an error from the server shows that the connection works.
@@ -235,6 +230,13 @@ impl<Resp> Shared<Resp> {
     /// elapsed.
     fn refresh_state(&self) -> Ref<'_, State<Resp>> {
         let mut state = self.state.borrow_mut();
+        // If an attempt has failed while no call was waiting for it, its error may be long outdated.
+        if let State::Connecting(attempt) = &*state
+            && attempt.strong_count() == Some(1)
+            && let Some(Err(_)) = attempt.clone().now_or_never()
+        {
+            *state = State::Idle;
+        }
         if let State::Open(socket) = &*state
             && socket.dispatch.is_finished()
         {

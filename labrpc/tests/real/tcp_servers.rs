@@ -185,3 +185,30 @@ fn a_server_that_disconnects_triggers_backoff() {
         }
     });
 }
+
+#[test]
+fn short_timeouts_also_replace_a_silent_connection() {
+    run_local(async {
+        let (address, accepted) = Peer::Mute.start().await;
+        let client = client(end(address, long_timeouts()));
+        for _ in 0..12 {
+            assert!(timeout(Duration::from_millis(350), client.wait(context())).await.is_err());
+            if accepted.get() > 1 {
+                return;
+            }
+        }
+        panic!("every call used the same connection");
+    });
+}
+
+#[test]
+fn a_call_does_not_inherit_the_failure_of_an_abandoned_attempt() {
+    run_local(async {
+        let (_reserved, address) = reserve_port();
+        let client = client(end(address, long_timeouts()));
+        drop(futures::FutureExt::now_or_never(client.echo(context(), String::new())));
+        let _server = EchoServer::default().start(address).await;
+        real_tokio::time::sleep(2 * labrpc::tcp::MAX_BACKOFF).await;
+        client.echo(context(), String::new()).await.expect("the server has been up for a second");
+    });
+}

@@ -2,7 +2,8 @@
 //! place.
 //!
 //! A marker is a line of the form `// region lab2a: <sentence>`, directly above a function or among
-//! its attributes and docs. The region is the whole body of that function.
+//! its attributes and docs. The region is the whole body of that function. If its first lines end
+//! with `// provided`, the stub keeps them.
 //!
 //! Invariants: a parser finds the functions, so braces in strings and comments have no effect.
 //! Everything outside the replaced bodies stays the same, byte for byte.
@@ -16,6 +17,8 @@ const MARKER: &str = "// region";
 /// The first and last line of a block of other solution code, such as types or a trait's methods.
 const SOLUTION_MARKER: &str = "// solution";
 const SOLUTION_END: &str = "// end of solution";
+/// The end of a line at the start of a body that the stub keeps.
+const PROVIDED_MARKER: &str = "// provided";
 /// The line width at which rustfmt wraps.
 const MAX_LINE_WIDTH: usize = 100;
 
@@ -36,6 +39,8 @@ pub struct Region {
     body: Range<usize>,
     /// The indentation of the function's last line.
     indent: String,
+    /// The lines that the stub keeps.
+    provided: String,
 }
 
 impl Region {
@@ -107,9 +112,15 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
             line,
             body: function.body.clone(),
             indent: indent_at(text, function.body.end),
+            provided: provided_lines(&text[function.body.clone()]),
         });
     }
     Ok(regions)
+}
+
+fn provided_lines(body: &str) -> String {
+    let lines = body.split_inclusive('\n').skip(1);
+    lines.take_while(|line| line.trim_end().ends_with(PROVIDED_MARKER)).collect()
 }
 
 /// Returns the indentation of the line that contains this offset.
@@ -212,7 +223,7 @@ pub fn solution_markers(text: &str) -> impl Iterator<Item = (usize, &str)> {
 
 /// Returns a body that fails with the region's description, formatted as rustfmt would format it.
 pub fn stub(region: &Region) -> String {
-    let Region { lab, description, function, indent, .. } = region;
+    let Region { lab, description, function, indent, provided, .. } = region;
     let message = format!("{lab}: {function}: {description}");
     let mut call = format!("{indent}    labrpc::not_implemented!({message:?})");
     if call.chars().count() > MAX_LINE_WIDTH {
@@ -220,7 +231,7 @@ pub fn stub(region: &Region) -> String {
             "{indent}    labrpc::not_implemented!(\n{indent}        {message:?}\n{indent}    )"
         );
     }
-    format!("{{\n{call}\n{indent}}}")
+    format!("{{\n{provided}{call}\n{indent}}}")
 }
 
 /// A function in a file. Lines are counted from 1, and ranges are in bytes.

@@ -1,13 +1,18 @@
 //! Both ends of a call. They record each message, and pass the caller's span to the server.
 
+use crate::cancellation::{Cancellation, RunningHandlers};
 use crate::deadline::Timeout;
-use crate::events;
+use crate::{errors, events};
 use labrpc::schema::{Event, Kind, Node, Server, Stamp};
-use labrpc::{Handler, LocalBoxFuture, Packet, Recorder, Wire, decode, encode};
+use labrpc::{
+    CANCELLATION_SERVICE, Handler, Host, LocalBoxFuture, NoReply, Packet, Recorder, Wire, decode,
+    encode,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::any::type_name;
+use std::cell::Cell;
 use std::fmt::{self, Debug, Write};
-use std::io::ErrorKind;
 use std::marker::PhantomData;
 use std::rc::Rc;
 use tarpc::client::RpcError;
@@ -49,24 +54,45 @@ pub trait Network {
     }
 }
 
+/// What a node needs to make calls.
+#[derive(Clone)]
+pub(crate) struct Caller {
+    pub(crate) host: Rc<dyn Host>,
+    pub(crate) network: Rc<dyn Network>,
+    pub(crate) uses_tarpc_semantics: Rc<Cell<bool>>,
+}
+
+impl Caller {
+    /// Sends a cancellation from a new task, which never runs if the call was dropped by a crash.
+    fn cancel(&self, to: Node, cancellation: Cancellation) {
+        let network = self.network.clone();
+        let recorder = self.host.recorder().clone();
+        self.host.spawn(Box::pin(async move {
+            let wire = network.wire_to(to, CANCELLATION_SERVICE, &cancellation.name);
+            cancellation.send(&recorder, to, &*wire).await;
+        }));
+    }
+}
+
 /// The caller's end of a connection. After an error, the server may or may not have handled the
 /// request.
+///
+/// The client of a service `Bank` has the type `BankClient<Stub<BankRequest, BankResponse>>`.
 pub struct Stub<Request, Response> {
-    recorder: Recorder,
-    network: Rc<dyn Network>,
+    caller: Caller,
     to: Node,
     types: PhantomData<fn(Request) -> Response>,
 }
 
 impl<Request, Response> Stub<Request, Response> {
-    pub(crate) fn new(recorder: Recorder, network: Rc<dyn Network>, to: Node) -> Self {
-        Stub { recorder, network, to, types: PhantomData }
+    pub(crate) fn new(caller: Caller, to: Node) -> Self {
+        Stub { caller, to, types: PhantomData }
     }
 }
 
 impl<Request, Response> Clone for Stub<Request, Response> {
     fn clone(&self) -> Self {
-        Stub::new(self.recorder.clone(), self.network.clone(), self.to)
+        Stub::new(self.caller.clone(), self.to)
     }
 }
 
@@ -79,7 +105,7 @@ where
     type Resp = Response;
 
     async fn call(&self, context: Context, request: Request) -> Result<Response, RpcError> {
-        let recorder = &self.recorder;
+        let caller = &self.caller;
         let to = self.to;
         let timeout = Timeout::of(&context);
         let method = method_name(&request);
@@ -89,18 +115,20 @@ where
             is_reply: false,
             text: summarize(&request),
         };
-        let sent = recorder.record(event, None, None);
+        let sent = caller.host.recorder().record(event, None, None);
 
-        // Record a failure unless a reply arrives, even if the caller drops this future.
-        let mut failure = FailureGuard {
-            recorder,
-            to,
-            method: &method,
-            send_stamp: sent,
-            error: Some("the caller gave up".to_owned()),
-        };
+        let mut call = PendingCall { caller, to, method: &method, sent, has_ended: false };
         let result = self.exchange(&request, &method, sent, timeout).await;
-        failure.error = result.as_ref().err().map(describe_error);
+        call.has_ended = true;
+
+        // The trace gets the original error, which says more than `Shutdown`.
+        let Err(error) = &result else { return result };
+        call.record_failure(errors::describe(error));
+        if caller.uses_tarpc_semantics.get()
+            && errors::is_disconnection(error, to, type_name::<Request>())
+        {
+            return Err(RpcError::Shutdown);
+        }
         result
     }
 }
@@ -116,46 +144,52 @@ impl<Request: Serialize, Response: DeserializeOwned + Debug> Stub<Request, Respo
     ) -> Result<Response, RpcError> {
         // The request comes first, because the simulation takes the first byte for the method.
         let body = encode(&(request, events::current_span(), timeout));
-        let wire = self.network.wire_to(self.to, std::any::type_name::<Request>(), method);
-        let call = wire.call(Packet { from: self.recorder.node(), stamp: Some(sent), body });
+        let recorder = self.caller.host.recorder();
+        let wire = self.caller.network.wire_to(self.to, type_name::<Request>(), method);
+        let call = wire.call(Packet { from: recorder.node(), stamp: Some(sent), body });
         let reply = match tokio::time::timeout(timeout.duration(), call).await {
+            // Over TCP, the server's timer can be noticed before the caller's.
+            Ok(Err(RpcError::Server(error))) if error == NoReply::Unwanted.error() => {
+                return Err(RpcError::DeadlineExceeded);
+            }
             Ok(reply) => reply?,
             Err(_) => return Err(RpcError::DeadlineExceeded),
         };
 
-        let response: Response = decode(&reply.body).map_err(invalid_data_error)?;
+        let response: Response = decode(&reply.body).map_err(errors::invalid_data)?;
         let text = summarize(&response);
         let event =
             Event::RpcRecv { from: self.to, method: method.to_owned(), is_reply: true, text };
-        self.recorder.record(event, None, reply.stamp);
+        recorder.record(event, None, reply.stamp);
         Ok(response)
     }
 }
 
-/// Returns the cause of a failed call, for the trace.
-fn describe_error(error: &RpcError) -> String {
-    match error {
-        RpcError::Server(error) => error.detail.clone(),
-        RpcError::DeadlineExceeded => "timed out".to_owned(),
-        RpcError::Send(error) => error.to_string(),
-        error => error.to_string(),
+/// Records and cancels a call whose future is dropped before it has ended.
+struct PendingCall<'a> {
+    caller: &'a Caller,
+    to: Node,
+    method: &'a str,
+    sent: Stamp,
+    has_ended: bool,
+}
+
+impl PendingCall<'_> {
+    fn record_failure(&self, error: String) {
+        let event = Event::RpcFailed { to: self.to, method: self.method.to_owned(), error };
+        self.caller.host.recorder().record(event, None, Some(self.sent));
     }
 }
 
-/// Records a call that ends without a reply, even if it ends because its future is dropped.
-struct FailureGuard<'a> {
-    recorder: &'a Recorder,
-    to: Node,
-    method: &'a str,
-    send_stamp: Stamp,
-    error: Option<String>,
-}
-
-impl Drop for FailureGuard<'_> {
+impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
-        if let Some(error) = self.error.take() {
-            let event = Event::RpcFailed { to: self.to, method: self.method.to_owned(), error };
-            self.recorder.record(event, None, Some(self.send_stamp));
+        if self.has_ended {
+            return;
+        }
+        self.record_failure("the caller gave up".to_owned());
+        // A panic may have left the runtime, where spawning a task would abort the process.
+        if self.caller.uses_tarpc_semantics.get() && !std::thread::panicking() {
+            self.caller.cancel(self.to, Cancellation::new(self.method, self.sent));
         }
     }
 }
@@ -164,6 +198,8 @@ impl Drop for FailureGuard<'_> {
 pub(crate) struct Service<S> {
     pub(crate) service: S,
     pub(crate) recorder: Recorder,
+    pub(crate) handlers: Rc<RunningHandlers>,
+    pub(crate) uses_tarpc_semantics: Rc<Cell<bool>>,
 }
 
 impl<S> Handler for Service<S>
@@ -176,9 +212,11 @@ where
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>> {
         let service = self.service.clone();
         let recorder = self.recorder.clone();
+        let handlers = self.handlers.clone();
+        let is_cancellable = self.uses_tarpc_semantics.get();
         Box::pin(async move {
             let (request, span, timeout): (S::Req, events::CallerSpan, Timeout) =
-                decode(&packet.body).map_err(invalid_data_error)?;
+                decode(&packet.body).map_err(errors::invalid_data)?;
             let from = packet.from;
             let method = method_name(&request);
             let event = Event::RpcRecv {
@@ -192,7 +230,14 @@ where
             // Run the handler in the caller's span, with the request as the cause of its events.
             let handler =
                 service.serve(timeout.context(), request).instrument(events::continue_span(span));
-            let response = labrpc::with_cause(received, handler).await?;
+            let response = match packet.stamp {
+                Some(sent) if is_cancellable => {
+                    let handler =
+                        handlers.run(sent, &method, timeout.duration(), Box::pin(handler));
+                    labrpc::with_cause(received, handler).await?
+                }
+                _ => labrpc::with_cause(received, handler).await?,
+            };
 
             let event =
                 Event::RpcSend { to: from, method, is_reply: true, text: summarize(&response) };
@@ -200,10 +245,6 @@ where
             Ok(Packet { from: recorder.node(), stamp, body: encode(&response) })
         })
     }
-}
-
-fn invalid_data_error(error: String) -> ServerError {
-    ServerError::new(ErrorKind::InvalidData, error)
 }
 
 /// tarpc names a request `Service.method`.

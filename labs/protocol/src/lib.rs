@@ -8,7 +8,9 @@
 //! key/value service.
 
 mod calls;
+mod cancellation;
 mod deadline;
+mod errors;
 mod events;
 mod linearizability;
 mod node;
@@ -17,6 +19,7 @@ mod record;
 mod tcp;
 
 pub use calls::{MAX_MESSAGE_CHARS, Network, Stub};
+pub use cancellation::{HANDLER_DROPPED, is_cancellation};
 pub use deadline::{CALL_TIMEOUT, context};
 pub use events::{header, install_subscriber, record_with};
 pub use labrpc::schema::{Node as NodeId, Server};

@@ -1,9 +1,10 @@
 //! What a protocol's code can use: the other nodes, a disk and random numbers.
 
-use crate::calls::{Network, Service, Stub};
+use crate::calls::{Caller, Network, Service, Stub};
+use crate::cancellation::RunningHandlers;
 use crate::record;
 use labrpc::schema::{self, Event, Server};
-use labrpc::{Disk, Host, Packet};
+use labrpc::{CANCELLATION_SERVICE, Disk, Host, Packet};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::type_name;
@@ -22,6 +23,8 @@ pub struct Node {
     servers: u8,
     /// Whether a library has taken the disk.
     is_disk_taken: Rc<Cell<bool>>,
+    uses_tarpc_semantics: Rc<Cell<bool>>,
+    handlers: Rc<RunningHandlers>,
 }
 
 /// What a library such as Raft needs to run on a node.
@@ -44,7 +47,28 @@ impl Node {
         servers: u8,
     ) -> Node {
         host.recorder().record(Event::NodeStart {}, None, None);
-        Node { host, disk, network, servers, is_disk_taken: Rc::default() }
+        let handlers = Rc::new(RunningHandlers::new(host.recorder().clone()));
+        Node {
+            host,
+            disk,
+            network,
+            servers,
+            is_disk_taken: Rc::default(),
+            uses_tarpc_semantics: Rc::default(),
+            handlers,
+        }
+    }
+
+    /// Makes this node's calls and services behave as in tarpc. Call it at each start.
+    ///
+    /// - A handler is dropped when its deadline passes, or when a cancellation arrives.
+    /// - Dropping a call sends a cancellation, which can be late or lost.
+    /// - A call to a dead or unreachable node fails with `RpcError::Shutdown`.
+    ///
+    /// It also covers the stubs and services that exist already. Without it, a handler runs until
+    /// it returns or its node crashes.
+    pub fn use_tarpc_semantics(&self) {
+        self.uses_tarpc_semantics.set(true);
     }
 
     /// Returns this node's ID, such as s1 or c2.
@@ -72,8 +96,14 @@ impl Node {
     where
         S: Serve<Req: DeserializeOwned + Debug, Resp: Serialize + Debug> + Clone + 'static,
     {
-        let recorder = self.host.recorder().clone();
-        self.network.serve(type_name::<S::Req>(), Rc::new(Service { service, recorder }));
+        let service = Service {
+            service,
+            recorder: self.host.recorder().clone(),
+            handlers: self.handlers.clone(),
+            uses_tarpc_semantics: self.uses_tarpc_semantics.clone(),
+        };
+        self.network.serve(type_name::<S::Req>(), Rc::new(service));
+        self.network.serve(CANCELLATION_SERVICE, self.handlers.clone());
     }
 
     /// Returns a stub for the client type that tarpc generates:
@@ -83,9 +113,10 @@ impl Node {
     }
 
     /// Works like [`connect`](Self::connect), for any node. With it, a server can call a client
-    /// that [serves](Self::serve) something.
+    /// that [serves](Self::serve) something. Over TCP, clients cannot call each other.
     pub fn connect_to<Request, Response>(&self, to: schema::Node) -> Stub<Request, Response> {
-        Stub::new(self.host.recorder().clone(), self.network.clone(), to)
+        let Node { host, network, uses_tarpc_semantics, .. } = self.clone();
+        Stub::new(Caller { host, network, uses_tarpc_semantics }, to)
     }
 
     /// Calls the device that a test provides, such as a shared file system. The call does not use
@@ -105,8 +136,8 @@ impl Node {
         }
     }
 
-    /// Appends a record to the disk, and returns once it is durable. After an earlier crash, it may
-    /// or may not be there.
+    /// Appends a record to the disk, and returns once it is durable. If the node crashes or the
+    /// future is dropped before that, the record may or may not be there.
     ///
     /// # Panics
     /// Panics if the disk fails, because the node could no longer keep its promises.
@@ -118,7 +149,8 @@ impl Node {
     /// Returns the stored records, oldest first. Call it once, at startup.
     ///
     /// # Panics
-    /// Panics if the disk cannot be read, or has records of another type.
+    /// Panics if the disk cannot be read, or has records of another type. It does not notice every
+    /// change of a type, such as reordered variants.
     #[track_caller]
     pub fn load<T: DeserializeOwned>(&self) -> Vec<T> {
         let records = match self.disk().read() {
@@ -131,7 +163,8 @@ impl Node {
                 panic!(
                     "cannot load record {number}: it is not of type `{}`. `load` returns all records \
                      that were ever stored, so each must be one element of its result. For several \
-                     kinds of records, use an enum",
+                     kinds of records, use an enum. Serde attributes such as `tag` and \
+                     `skip_serializing_if` also cause this error",
                     type_name::<T>()
                 );
             };

@@ -2,13 +2,14 @@
 
 use crate::calls::{Describe, Network};
 use crate::deadline::CALL_TIMEOUT;
+use crate::errors;
 use labrpc::schema::{Node, Server};
 use labrpc::tcp::{Connection, Listener, Options};
 use labrpc::{Handler, LocalBoxFuture, Packet, ServiceHandler, Wire};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::rc::Rc;
 use std::time::Duration;
@@ -162,7 +163,7 @@ impl Wire for TcpWire {
         let from = packet.from;
         let body = Envelope { service: self.service.to_owned(), packet, address };
         Box::pin(async move {
-            let link = link.ok_or_else(|| not_found(format!("the address of {to} is unknown")))?;
+            let link = link.ok_or_else(|| errors::unknown_address(to))?;
             let call = link.call(Packet { from, stamp: None, body });
             match tokio::time::timeout(timeout, call).await {
                 Ok(response) => Ok(response?.body),
@@ -215,11 +216,7 @@ impl tarpc::server::Serve for SharedDirectory {
         let handler = self.inner.borrow().services.get(&*service).cloned();
         match handler {
             Some(handler) => handler.handle(packet).await,
-            None => Err(not_found(format!("the node does not serve {service}"))),
+            None => Err(errors::unknown_service(&service)),
         }
     }
-}
-
-fn not_found(detail: String) -> ServerError {
-    ServerError::new(ErrorKind::NotFound, detail)
 }

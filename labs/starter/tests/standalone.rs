@@ -49,6 +49,15 @@ fn its_solution_is_included_only_by_name() {
 }
 
 #[test]
+fn its_stubs_use_tarpc_semantics_on_every_node() {
+    let files = starter(None, None, None);
+    let line = "node.use_tarpc_semantics();";
+    assert!(text(&files, "labs/projects/lab0a/src/detector.rs").contains(line));
+    let stub = format!("{{\n    {line} // provided\n    labrpc::not_implemented!(");
+    assert_eq!(text(&files, MAPREDUCE).matches(&stub).count(), 2);
+}
+
+#[test]
 fn a_course_without_it_has_none_of_its_files() {
     for files in [starter(Some(""), None, None), starter(None, Some("lab2b"), None)] {
         assert_eq!(files.keys().find(|path| path.contains("lab0")), None);

@@ -46,6 +46,8 @@ impl Detector for Monitor {
 
 impl Monitor {
     pub(crate) fn new(node: Node) -> Monitor {
+        // As in tarpc, handlers can be cancelled, and a call to a dead peer fails with `Shutdown`.
+        node.use_tarpc_semantics();
         Monitor { node, suspected: Rc::default() }
     }
 

@@ -31,8 +31,13 @@ trait MapReduce {
 
 /// Runs on s1, at first and after each crash. The tasks that it has spawned and the services that
 /// it serves keep running after it has returned.
+///
+/// Keep the first line here and in `worker`. With it, a handler is dropped when its deadline passes
+/// or its caller drops the call.
 // region lab0b: Get the job done by the workers, and return once all output files are complete.
 pub(crate) async fn coordinator(node: Node, job: Job) {
+    node.use_tarpc_semantics(); // provided
+
     let maps = (0..job.inputs()).map(Task::Map);
     let reduces = (0..job.partitions()).map(Task::Reduce);
     let mut unfinished: BTreeMap<_, _> = maps.chain(reduces).map(|task| (task, None)).collect();
@@ -50,6 +55,8 @@ pub(crate) async fn coordinator(node: Node, job: Job) {
 /// Runs on each other server, at first and after each crash. It need not return.
 // region lab0b: Run the map and reduce tasks that the coordinator assigns.
 pub(crate) async fn worker(node: Node, job: Job) {
+    node.use_tarpc_semantics(); // provided
+
     let coordinator = MapReduceClient::from(node.connect(COORDINATOR));
     loop {
         let task = match coordinator.next_task(context()).await {

@@ -7,6 +7,7 @@ mod faults;
 mod libraries;
 mod models;
 mod node;
+mod original;
 mod rules;
 mod tcp;
 
@@ -71,8 +72,18 @@ fn main() -> ExitCode {
     if std::env::var_os(tcp::NODE_VARIABLE).is_some() {
         return tcp::run_node();
     }
-    let modules =
-        [causes::cases, faults::cases, libraries::cases, models::cases, node::cases, rules::cases];
+    if let Some(code) = original::run_child() {
+        return code;
+    }
+    let modules = [
+        causes::cases,
+        faults::cases,
+        libraries::cases,
+        models::cases,
+        node::cases,
+        original::cases,
+        rules::cases,
+    ];
     let mut cases = modules.into_iter().flat_map(|cases| cases());
     if let Ok(name) = std::env::var(CASE_VARIABLE) {
         let case = cases.find(|case| case.test.name() == name).expect("the case exists");
@@ -88,5 +99,6 @@ fn main() -> ExitCode {
         tcp::server_calls_client();
         Ok(())
     });
-    libtest_mimic::run(&Arguments::from_args(), cases.map(trial).chain([tcp]).collect()).exit_code()
+    let trials = cases.map(trial).chain([tcp]).chain(original::trials());
+    libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
 }

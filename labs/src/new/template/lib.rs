@@ -43,12 +43,10 @@ pub fn rules() -> Vec<Rule> {
 
 /// Starts a server, at first and after each crash.
 pub fn start(node: Node) {
-    let stored: Vec<u64> = node.load();
+    node.use_tarpc_semantics();
+    let stored = BTreeSet::<u64>::from_iter(node.load());
     publish!(delivered = stored.len());
-    let replica = Replica {
-        node: node.clone(),
-        delivered: Rc::new(Mutex::new(stored.iter().copied().collect())),
-    };
+    let replica = Replica { node: node.clone(), delivered: Rc::new(Mutex::new(stored.clone())) };
     for value in stored {
         // The crash may have come before the message was delivered or passed on.
         replica.deliver(value);
@@ -59,8 +57,10 @@ pub fn start(node: Node) {
 impl Broadcast for Replica {
     async fn submit(self, _: Context, value: u64) {
         let mut delivered = self.delivered.lock().await;
-        if delivered.insert(value) {
+        if !delivered.contains(&value) {
+            // A handler can be dropped at any `.await`, so change the state after the last one.
             self.node.store(&value).await;
+            delivered.insert(value);
             self.deliver(value);
             publish!(delivered = delivered.len());
         }
@@ -88,6 +88,7 @@ async fn relay(node: Node, peer: Server, value: u64) {
 /// Broadcasts a value from a client. Tries random servers until one of them accepts it.
 #[instrument(skip(node))]
 pub async fn broadcast(node: &Node, value: u64) {
+    node.use_tarpc_semantics();
     let servers = node.servers();
     loop {
         let server = servers[node.random(0..=servers.len() as u64 - 1) as usize];

@@ -9,7 +9,7 @@ use crate::regions_by_file;
 use anyhow::anyhow;
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
-use mutants::regions::split_solutions;
+use mutants::regions::{split_solutions, stub};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +72,8 @@ fn secret_lines(course: &Files) -> anyhow::Result<BTreeMap<String, String>> {
     for (path, regions) in &regions {
         let source = text(course, path);
         for region in regions {
-            let lines = long_lines(region.body(&source));
+            let stub = stub(region);
+            let lines = long_lines(region.body(&source)).filter(|line| !stub.contains(line));
             secrets.extend(lines.map(|line| (line, solution_of(&region.function))));
             let (_, blocks) = split_solutions(&source, &region.lab).unwrap_or_default();
             let origin = format!("the solution to {}", region.lab);

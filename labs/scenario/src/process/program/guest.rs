@@ -4,7 +4,7 @@
 //! one request at a time. The guest executes it, which is one *turn*, and responds with the
 //! [`Action`]s that the code has taken, such as sending a message or writing to the disk.
 
-use super::message::{self, Action, Command, Request, SETUP_PREFIX, Setup};
+use super::message::{self, Action, CallError, Command, Request, SETUP_PREFIX, Setup};
 use super::tasks::{self, Kind, Tasks, act};
 use super::{Call, Environment, Programs, host};
 use crate::process::RequestHandler;
@@ -131,7 +131,9 @@ impl Guest {
             }
             Command::Handle { task, service, request } => {
                 let response = self.handlers.borrow()[&*service].handle(message::unpack(request));
-                let future = Box::pin(async { encode(&response.await.map(message::pack)) });
+                let future = Box::pin(async {
+                    encode(&response.await.map(message::pack).map_err(CallError))
+                });
                 tasks.add_task(task, Kind::Handler, future);
                 tasks.run(task);
             }

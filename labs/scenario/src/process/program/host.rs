@@ -158,7 +158,8 @@ impl Wire for GuestWire {
         let (to, service) = (self.to, self.service.to_owned());
         let wait = Wait::start(|id| Action::Call { id, to, service, stamp, body });
         Box::pin(async {
-            wait.await.expect("a call has a result").map(unpack).map_err(RpcError::Server)
+            let result = wait.await.expect("a call has a result");
+            result.map(unpack).map_err(|error| RpcError::Server(error.0))
         })
     }
 }

@@ -30,7 +30,24 @@ pub(super) fn is_proxy_id(id: TaskId) -> bool {
 
 /// Identifies something that the guest waits for: a sleep, a sync or a call.
 pub(super) type WaitId = u64;
-pub(super) type CallResult = Result<BytePacket, ServerError>;
+pub(super) type CallResult = Result<BytePacket, CallError>;
+
+/// An error that travels as JSON. tarpc serializes its kind as `i32` and deserializes it as `u32`,
+/// so postcard would change the kind.
+pub(super) struct CallError(pub(super) ServerError);
+
+impl Serialize for CallError {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serde_json::to_string(&self.0).map_err(serde::ser::Error::custom)?.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for CallError {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let json = String::deserialize(deserializer)?;
+        serde_json::from_str(&json).map(CallError).map_err(D::Error::custom)
+    }
+}
 
 /// A packet whose body is copied as a whole. A plain `Vec<u8>` is serialized byte by byte, which
 /// takes seconds for a few megabytes.

@@ -8,8 +8,8 @@
 //! while that incarnation is alive.
 
 use super::message::{
-    self, Action, CallResult, Command, CompactEvent, ID_STEP, PROXY_ID_BASE, Request, SETUP_PREFIX,
-    Setup, TaskId, WaitId,
+    self, Action, CallError, CallResult, Command, CompactEvent, ID_STEP, PROXY_ID_BASE, Request,
+    SETUP_PREFIX, Setup, TaskId, WaitId,
 };
 use super::{Environment, Programs, decode_result};
 use crate::process::{RequestHandler, reject};
@@ -93,9 +93,9 @@ impl Wait {
     fn poll(&mut self) -> Poll<Option<CallResult>> {
         let waker = Waker::from(self.relay.clone());
         let cx = &mut Context::from_waker(&waker);
-        let to_server_error = |error| match error {
-            RpcError::Server(error) => error,
-            other => ServerError::new(ErrorKind::Other, other.to_string()),
+        let to_call_error = |error| match error {
+            RpcError::Server(error) => CallError(error),
+            other => CallError(ServerError::new(ErrorKind::Other, other.to_string())),
         };
         match &mut self.future {
             WaitFuture::Sleep(sleep) => sleep.as_mut().poll(cx).map(|()| None),
@@ -103,7 +103,7 @@ impl Wait {
             WaitFuture::Call(call) => call
                 .as_mut()
                 .poll(cx)
-                .map(|result| Some(result.map(message::pack).map_err(to_server_error))),
+                .map(|result| Some(result.map(message::pack).map_err(to_call_error))),
         }
     }
 }
@@ -269,7 +269,7 @@ impl Handler for RemoteHandler {
         });
         let from = self.proxy.id();
         Box::pin(async move {
-            let response = decode_result::<CallResult>(&task.await)?;
+            let response = decode_result::<CallResult>(&task.await).map_err(|error| error.0)?;
             Ok(Packet { from, ..message::unpack(response) })
         })
     }
