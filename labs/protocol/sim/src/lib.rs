@@ -7,12 +7,14 @@
 mod apart;
 mod cluster;
 mod network;
+mod table;
 mod test;
 mod verdicts;
 
 pub use apart::{Procedure, offer};
 pub use cluster::Cluster;
-pub use labrpc_sim::{Link, Sim};
+pub use labrpc_sim::{Handling, Latch, Link, Message, Sim};
 pub use protocol::{Event, Pattern, Rule, RuleBuilder, Trace, Violation, event};
 pub use protocol::{History, Model, Outcome, linearizable};
+pub use table::Row;
 pub use test::{Test, main};

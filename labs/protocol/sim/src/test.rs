@@ -1,6 +1,7 @@
 //! Runs tests in the labs' harness.
 
 use crate::cluster::{Additions, Cluster, Layout};
+use crate::table::{self, Row, Story};
 use crate::verdicts::{self, LINEARIZABILITY};
 use labrpc::LocalBoxFuture;
 use labrpc::schema::RunId;
@@ -22,7 +23,12 @@ pub struct Test {
     /// The rules that may have nothing to check.
     optional_rules: &'static [&'static str],
     own_rules: Option<Vec<Rule>>,
-    story: Box<dyn Fn(Cluster) -> LocalBoxFuture<'static, ()> + Send + Sync>,
+    body: Body,
+}
+
+enum Body {
+    Seeded(Box<dyn Fn(Cluster) -> LocalBoxFuture<'static, ()> + Send + Sync>),
+    Table(fn() -> Vec<Row>),
 }
 
 impl Test {
@@ -33,8 +39,18 @@ impl Test {
         F: Future<Output = ()> + 'static,
     {
         let story = Box::new(move |cluster| Box::pin(body(cluster)) as _);
+        Test::with_body(name, description, Body::Seeded(story))
+    }
+
+    /// Creates a test without seeds, which plays each row once. It stops at the first row that
+    /// fails, and its report and its trace show that row alone.
+    pub fn table(name: &'static str, description: &'static str, rows: fn() -> Vec<Row>) -> Test {
+        Test::with_body(name, description, Body::Table(rows))
+    }
+
+    fn with_body(name: &'static str, description: &'static str, body: Body) -> Test {
         let layout = Layout::default();
-        Test { name, description, layout, points: 0, optional_rules: &[], own_rules: None, story }
+        Test { name, description, layout, points: 0, optional_rules: &[], own_rules: None, body }
     }
 
     /// Returns its name.
@@ -109,18 +125,20 @@ impl Test {
         self.own_rules.as_ref().unwrap_or(&suite.rules)
     }
 
+    fn required_rules(&self, suite: &Suite) -> Vec<&'static str> {
+        let ids = self.rules_in(suite).iter().map(|rule| rule.info.id);
+        ids.filter(|id| !self.optional_rules.contains(id)).collect()
+    }
+
     fn scenario(&self, suite: &Suite) -> Scenario {
-        let rules = self.rules_in(suite);
-        let required =
-            rules.iter().map(|rule| rule.info.id).filter(|id| !self.optional_rules.contains(id));
         Scenario {
             name: self.name,
             part: part_of(self.name),
             sentence: self.description,
             source: "tests/labs",
             points: self.points,
-            rules: required.collect::<Vec<_>>().leak(),
-            seeded: true,
+            rules: self.required_rules(suite).leak(),
+            seeded: matches!(self.body, Body::Seeded(_)),
             run,
         }
     }
@@ -174,8 +192,20 @@ fn run(seed: u64) -> Run {
     let suite = SUITE.get().expect("`main` has set the suite");
     let test = suite.tests.iter().find(|test| Some(test.name) == scenario::running());
     let test = test.expect("the harness runs one of the suite's tests");
-    let header = protocol::header(RunId { name: test.name.to_owned(), seed }, test.layout.servers);
-    let rules = test.rules_in(suite);
+    let play = |servers: Option<u8>, story: Story| {
+        let servers = servers.unwrap_or(test.layout.servers);
+        let layout = Layout { servers, model: test.layout.model.clone(), ..test.layout };
+        run_story(RunId { name: test.name.to_owned(), seed }, layout, test.rules_in(suite), story)
+    };
+    match &test.body {
+        Body::Seeded(story) => play(None, Box::new(story)),
+        Body::Table(rows) => table::play_all(rows(), &test.required_rules(suite), play),
+    }
+}
+
+/// Runs a story with a new cluster, and judges it.
+fn run_story(id: RunId, layout: Layout, rules: &'static [Rule], story: Story) -> Run {
+    let header = protocol::header(id, layout.servers);
     let additions = Rc::new(Additions::default());
     let setting =
         Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
@@ -189,9 +219,9 @@ fn run(seed: u64) -> Run {
         async move |sim: Sim| {
             sim_slot.replace(Some(sim.clone()));
             sim.controller().record(rules_event(rules), None, None);
-            let cluster = Cluster::start(sim, &test.layout, additions);
+            let cluster = Cluster::start(sim, &layout, additions);
             let adversary = cluster.adversary.clone();
-            adversary.supervise(Box::pin(play_story(test, cluster))).await
+            adversary.supervise(Box::pin(play_story(story, cluster))).await
         }
     };
     let recorder = move || sim_slot.borrow().as_ref().map(Sim::current_recorder);
@@ -204,8 +234,8 @@ fn run(seed: u64) -> Run {
 }
 
 /// Plays a test's story, ends all faults, and lets the cluster settle.
-async fn play_story(test: &Test, cluster: Cluster) -> ScenarioResult {
-    (test.story)(cluster.clone()).await;
+async fn play_story(story: Story, cluster: Cluster) -> ScenarioResult {
+    story(cluster.clone()).await;
     let result = cluster.settle().await;
     cluster.sim.controller().record(settled_event(), None, None);
     result

@@ -3,13 +3,17 @@
 use crate::explain::Calls;
 use labrpc::schema::{self, Record, Stamp};
 use protocol::{Event, NodeId, Rule, Server, Trace, Violation};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// The events with which a test says whether healthy servers can rely on the network.
 pub(crate) const UNRELIABLE: &str = "The network is unreliable";
 pub(crate) const RELIABLE: &str = "The network is reliable";
 
+pub(crate) const FEW_CALLS: &str = "A server makes at most ten calls per second to each peer.";
+pub(crate) const MAX_CALLS_PER_S: u64 = 10;
+/// At that pace, a single second may have an extra call at each end.
+const MAX_CALLS_IN_ANY_SECOND: usize = MAX_CALLS_PER_S as usize + 2;
 const MIN_REPLIES: usize = 5;
 
 pub(crate) fn detection() -> Rule {
@@ -24,6 +28,10 @@ pub(crate) fn accuracy() -> Rule {
 
 pub(crate) fn calls() -> Rule {
     Rule::named("calls", "Every server keeps calling every peer.").check(check_calls)
+}
+
+pub(crate) fn few_calls() -> Rule {
+    Rule::named("few-calls", FEW_CALLS).check(check_call_rate)
 }
 
 pub(crate) fn explanation() -> Rule {
@@ -283,7 +291,33 @@ fn check_calls(trace: &Trace<'_>) -> Result<usize, Violation> {
     Ok(replies.len())
 }
 
+fn check_call_rate(trace: &Trace<'_>) -> Result<usize, Violation> {
+    // The calls of the last second, for each incarnation of a server and each peer.
+    let mut windows: BTreeMap<_, VecDeque<&Record>> = BTreeMap::new();
+    for record in trace.records {
+        let schema::Event::RpcSend { to, is_reply: false, .. } = record.event else { continue };
+        let calls = windows.entry((record.at.node, record.at.inc, to)).or_default();
+        calls.retain(|call| Duration::from_nanos(record.t_ns - call.t_ns) < Duration::from_secs(1));
+        calls.push_back(record);
+        if calls.len() > MAX_CALLS_IN_ANY_SECOND {
+            let message =
+                format!("{} called {to} {} times within 1 s.", record.at.node, calls.len());
+            let violation = Violation::new(message).shown_at(calls[0].at, "the first call");
+            return Err(violation.shown_at(record.at, "the last call"));
+        }
+    }
+    Ok(windows.len())
+}
+
 fn check_explanations(trace: &Trace<'_>) -> Result<usize, Violation> {
+    // A server that resumes may suspect its peers at once, and its pause explains that.
+    let mut resumed = BTreeSet::new();
+    for record in trace.records {
+        if let schema::Event::Resume { server_id } = record.event {
+            resumed.insert(NodeId::from(server_id));
+        }
+    }
+
     let mut explained = BTreeSet::new();
     let mut suspicions = 0;
     for event in &trace.events {
@@ -292,7 +326,7 @@ fn check_explanations(trace: &Trace<'_>) -> Result<usize, Violation> {
             Some(Opinion::Trusted) => {}
             Some(Opinion::Suspected) => {
                 let peer = peer_of(event)?;
-                if !explained.contains(&(event.node, peer)) {
+                if !explained.contains(&(event.node, peer)) && !resumed.contains(&event.node) {
                     let message = format!(
                         "{} suspected {peer}, but none of its earlier events has the field \
                          peer={peer}.",
@@ -305,7 +339,7 @@ fn check_explanations(trace: &Trace<'_>) -> Result<usize, Violation> {
         }
     }
     if suspicions == 0 && trace.is_complete {
-        return Err(Violation::new("Two servers crashed, but no server recorded \"Suspected\"."));
+        return Err(Violation::new("A peer was silent, but no server recorded \"Suspected\"."));
     }
     Ok(suspicions)
 }

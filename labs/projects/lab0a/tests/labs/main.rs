@@ -4,12 +4,37 @@ mod explain;
 mod judge;
 mod specimens;
 mod stories;
+mod tables;
 
 use protocol_sim::Test;
 use std::process::ExitCode;
 
+fn table_tests() -> [Test; 3] {
+    let rules = || vec![judge::detection(), judge::accuracy(), judge::few_calls()];
+    [
+        Test::table(
+            "lab0a_14_pairs_of_faults",
+            "Each pair of faults occurs at each step of a call, and one after the other.",
+            tables::pairs,
+        )
+        .rules(rules()),
+        Test::table(
+            "lab0a_15_outages",
+            "Outages last from 100 ms to five minutes, or follow a long time without faults.",
+            tables::outages,
+        )
+        .rules(rules().into_iter().chain([judge::explanation()]).collect()),
+        Test::table(
+            "lab0a_16_ten_times",
+            "The same fault occurs ten times. Afterwards, the same time limits apply.",
+            tables::repetitions,
+        )
+        .rules(rules()),
+    ]
+}
+
 fn main() -> ExitCode {
-    let tests = vec![
+    let mut tests = vec![
         Test::new(
             "lab0a_01_calls",
             "Every server keeps calling every peer, and gets replies.",
@@ -99,6 +124,7 @@ fn main() -> ExitCode {
         .rules(vec![specimens::completion_verdicts()])
         .points(5),
     ];
+    tests.extend(table_tests());
     protocol_sim::offer(&[&stories::SUSPECTS, &specimens::EVIDENCE, &specimens::COMPLETION]);
     protocol_sim::main(lab0a::start, vec![judge::detection(), judge::accuracy()], tests)
 }

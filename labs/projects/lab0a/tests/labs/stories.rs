@@ -1,6 +1,6 @@
 //! The faults of each test. The rules in `judge` decide what a detector has to do about them.
 
-use crate::judge::{RELIABLE, UNRELIABLE};
+use crate::judge::{FEW_CALLS, MAX_CALLS_PER_S, RELIABLE, UNRELIABLE};
 use lab0a::detector::DetectorClient;
 use labrpc::schema::Event;
 use protocol::{Server, context};
@@ -10,15 +10,14 @@ use std::rc::Rc;
 use std::time::Duration;
 use tracing::info;
 
-const S1: Server = Server(1);
-const S2: Server = Server(2);
-const S3: Server = Server(3);
-const NS_PER_MS: u64 = 1_000_000;
+pub(crate) const S1: Server = Server(1);
+pub(crate) const S2: Server = Server(2);
+pub(crate) const S3: Server = Server(3);
+pub(crate) const NS_PER_MS: u64 = 1_000_000;
 /// The delays of late messages, in milliseconds.
 const LATE_MS: [u64; 5] = [400, 900, 1_500, 2_500, 4_500];
-const MAX_CALLS_PER_S: u64 = 10;
 
-async fn wait_ms(ms: u64) {
+pub(crate) async fn wait_ms(ms: u64) {
     tokio::time::sleep(Duration::from_millis(ms)).await;
 }
 
@@ -45,7 +44,10 @@ pub(crate) async fn restarts(cluster: Cluster) {
         cluster.sim.crash(S1.into());
         cluster.restart(S1);
         settle(&cluster).await;
-        check_suspects(&cluster, &[S3]).await;
+        // Shrinking may have left out the crash.
+        if !cluster.sim.is_up(S3.into()) {
+            check_suspects(&cluster, &[S3]).await;
+        }
         cluster.restart(S3);
     }
     settle(&cluster).await;
@@ -83,11 +85,10 @@ pub(crate) static SUSPECTS: Procedure<(), Option<Vec<Server>>> = Procedure {
     },
 };
 
-async fn check_suspects(cluster: &Cluster, expected: &[Server]) {
-    let Some(suspects) = cluster.call(&SUSPECTS, ()).await else { return };
-    // Shrinking may have left out the crash.
-    let is_as_planned = cluster.sim.is_up(S3.into()) == expected.is_empty();
-    if suspects != expected && is_as_planned {
+pub(crate) async fn check_suspects(cluster: &Cluster, expected: &[Server]) {
+    let Some(mut suspects) = cluster.call(&SUSPECTS, ()).await else { return };
+    suspects.sort();
+    if suspects != expected {
         let message = format!(
             "s1's method `suspects` returned {suspects:?}, but its events say {expected:?}."
         );
@@ -200,8 +201,7 @@ async fn limit_calls(cluster: &Cluster, callers: u64, situation: &str) {
         let message = format!(
             "The servers made {calls} calls in {SECONDS} s {situation}, but the limit is {limit}."
         );
-        let rule = "A server makes at most ten calls per second to each peer.";
-        fail_on_s1(cluster, "few-calls", rule, message);
+        fail_on_s1(cluster, "few-calls", FEW_CALLS, message);
     }
 }
 

@@ -1,11 +1,14 @@
 //! The tests of lab 0B: `cargo test -p lab0b`.
 //!
 //! They know nothing about your messages. `world` runs each call of `map` and `reduce` and each
-//! file operation, and checks it. `stories` has the faults, and `explain` the reports.
+//! file operation, and checks it. `stories` has the tests with seeds, `tables` those without, and
+//! `explain` the reports.
 
 mod explain;
+mod faults;
 mod job;
 mod stories;
+mod tables;
 mod world;
 
 use protocol_sim::{Cluster, Test};
@@ -76,6 +79,21 @@ fn main() -> ExitCode {
         test("lab0b_17_adversary",
             "The adversary attacks the coordinator, the workers and the network.",
             3, 3, stories::adversary),
+        Test::table("lab0b_18_pairs_of_faults",
+            "Each pair of faults occurs at each step of a task, and in consecutive tasks.",
+            tables::pairs),
+        Test::table("lab0b_19_overlapping_attempts",
+            "A stalled worker resumes at each step of a later attempt, also after a restart.",
+            tables::overlaps),
+        Test::table("lab0b_20_outages",
+            "Outages last from 100 ms to five minutes. Afterwards, the job finishes.",
+            tables::outages),
+        Test::table("lab0b_21_ten_times",
+            "The same fault occurs ten times, in one task or on one worker.",
+            tables::repetitions),
+        Test::table("lab0b_22_recovery",
+            "The coordinator crashes at each write to its disk, after the job, and repeatedly.",
+            tables::recoveries),
     ];
     protocol_sim::main(lab0b::start, Vec::new(), tests)
 }

@@ -14,10 +14,10 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const SECOND: Duration = Duration::from_secs(1);
-const NS_PER_MS: u64 = 1_000_000;
-const SHORT_TASK: Duration = Duration::from_millis(300);
-const LONG_TASK: Duration = Duration::from_secs(2);
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const NS_PER_MS: u64 = 1_000_000;
+pub(crate) const SHORT_TASK: Duration = Duration::from_millis(300);
+pub(crate) const LONG_TASK: Duration = Duration::from_secs(2);
 /// With its file operations, such a task stays just below the handout's 3 s.
 const LONGEST_TASK: Duration = Duration::from_millis(2_700);
 /// The handout's 1 s, and time for calls and file operations.
@@ -36,7 +36,7 @@ const RETRY: Requirement = Requirement(
     "A task whose worker has crashed or stalled is waiting again within 15 s.",
 );
 const ONCE: Requirement = Requirement("once", "Without a fault, no task runs twice.");
-const DURABILITY: Requirement =
+pub(crate) const DURABILITY: Requirement =
     Requirement("durability", "After a crash, the coordinator repeats no finished task.");
 const FEW_CALLS: Requirement =
     Requirement("few-calls", "There are at most 50 calls per second and worker.");
@@ -46,7 +46,7 @@ fn start(cluster: &Cluster, inputs: usize, partitions: usize, task_time: Duratio
     World::start(cluster, job, task_time)
 }
 
-fn is_call(_: Server, step: Step) -> bool {
+pub(crate) fn is_call(_: Server, step: Step) -> bool {
     matches!(step, Step::Calling(_))
 }
 
@@ -60,7 +60,7 @@ fn is_reduce(_: Server, step: Step) -> bool {
 
 impl World {
     /// Crashes the next worker that takes such a step, for good.
-    async fn kill_at(&self, is_wanted: impl Fn(Server, Step) -> bool) {
+    pub(crate) async fn kill_at(&self, is_wanted: impl Fn(Server, Step) -> bool) {
         if let Some(worker) = self.next(is_wanted).await {
             self.note_fault(worker, "crashed in");
             self.cluster.kill(worker);
@@ -76,7 +76,7 @@ impl World {
     }
 
     /// Returns how many files a worker has begun to write for its latest task.
-    fn files_written(&self, worker: Server) -> usize {
+    pub(crate) fn files_written(&self, worker: Server) -> usize {
         let task = self.task_of(worker);
         let operations = &self.state.borrow().operations;
         let writes = operations.iter().filter(|operation| operation.access == Access::Write);
@@ -84,7 +84,7 @@ impl World {
     }
 
     /// Returns the map tasks whose call has returned, and the reduce tasks whose output exists.
-    fn finished_tasks(&self) -> Vec<Task> {
+    pub(crate) fn finished_tasks(&self) -> Vec<Task> {
         let state = self.state.borrow();
         let maps = state.calls.iter().filter(|call| call.key().is_none() && call.ended.is_some());
         maps.map(|call| call.task)
@@ -92,7 +92,7 @@ impl World {
             .collect()
     }
 
-    fn has_mapped_everything(&self) -> bool {
+    pub(crate) fn has_mapped_everything(&self) -> bool {
         let finished = self.finished_tasks();
         (0..self.job.shape.inputs).all(|input| finished.contains(&Task::Map(input)))
     }
@@ -116,7 +116,7 @@ pub(crate) async fn parallel(cluster: Cluster) {
     world.next(|_, step| matches!(step, Step::Computed(_)) && world.has_mapped_everything()).await;
     world.task_time.set(LONG_TASK);
     world.finish().await;
-    check_promptness(&world);
+    check_promptness(&world, 0);
     check_parallelism(&world);
 }
 
@@ -143,10 +143,10 @@ fn workers_at(calls: &[&Call], time: Duration) -> usize {
     running.map(|call| call.worker).collect::<BTreeSet<_>>().len()
 }
 
-/// Checks how long each call's task was waiting while its worker was idle.
-fn check_promptness(world: &World) {
+/// Checks how long each call's task was waiting while its worker was idle, from this call on.
+pub(crate) fn check_promptness(world: &World, first_call: usize) {
     let calls = &world.state.borrow().calls;
-    for (index, call) in calls.iter().enumerate() {
+    for (index, call) in calls.iter().enumerate().skip(first_call) {
         // A call has to wait for its worker, and a reduce task also for all map tasks.
         let is_awaited = |other: &&Call| {
             other.worker == call.worker || (call.key().is_some() && other.key().is_none())
@@ -177,7 +177,7 @@ pub(crate) async fn once(cluster: Cluster) {
 }
 
 /// Fails if the latest call repeats an earlier one for which `is_final` holds.
-fn forbid_repetition(
+pub(crate) fn forbid_repetition(
     world: &World,
     requirement: Requirement,
     remark: &str,
@@ -212,7 +212,7 @@ pub(crate) async fn idle_workers(cluster: Cluster) {
 }
 
 /// Counts the calls of the next two seconds in the network, where no server can hide them.
-async fn limit_calls(world: &World, situation: &str) {
+pub(crate) async fn limit_calls(world: &World, situation: &str) {
     let sim = &world.cluster.sim;
     let before = sim.counters().rpcs;
     sleep(2 * SECOND).await;
@@ -249,14 +249,16 @@ pub(crate) async fn crash_in_map(cluster: Cluster) {
     check_retries(&world);
 }
 
-/// Checks how soon another worker began each call that a fault had interrupted at its start.
-fn check_retries(world: &World) {
+/// Checks how soon each call that a fault had interrupted at its start began again.
+pub(crate) fn check_retries(world: &World) {
     let state = world.state.borrow();
     for (&index, fault) in &state.interrupted {
         let Call { worker, task, record, began, ended: None, .. } = state.calls[index] else {
             continue;
         };
-        let is_retry = |call: &&Call| call.task == task && call.worker != worker;
+        let is_retry = |call: &&Call| {
+            call.task == task && (call.worker != worker || call.record.inc > record.inc)
+        };
         let Some(retry) = state.calls[index..].iter().find(is_retry) else { continue };
         if retry.began - began > MAX_RETRY_TIME {
             let message = format!(

@@ -5,7 +5,7 @@ use crate::explain;
 use crate::job::TestJob;
 use lab0b::COORDINATOR;
 use lab0b::job::{KeyValue, Request, Response, output_name};
-use labrpc::schema::Stamp;
+use labrpc::schema::{Event, Stamp};
 use protocol::{NodeId, Server, Violation};
 use protocol_sim::Cluster;
 use std::cell::{Cell, RefCell};
@@ -65,6 +65,8 @@ pub(crate) enum Step {
     Published,
     /// A file has been removed.
     Removed,
+    /// A worker has sent its first message after `Computed`; see [`World::announce_reports`].
+    Reporting,
 }
 
 /// A call of `map` or `reduce`.
@@ -125,8 +127,11 @@ pub(crate) struct State {
     pub(crate) operations: Vec<Operation>,
     started_at: BTreeMap<Server, Duration>,
     steps: Vec<(Server, Step)>,
+    /// The workers that have sent no message since they computed a task.
+    unreported: BTreeSet<Server>,
     written_bytes: usize,
-    is_finished: bool,
+    /// Whether `coordinator` has returned.
+    pub(crate) is_finished: bool,
 }
 
 pub(crate) struct World {
@@ -169,8 +174,26 @@ impl World {
     }
 
     fn announce(&self, server: Server, step: Step) {
+        if let Step::Computed(_) = step {
+            self.state.borrow_mut().unreported.insert(server);
+        }
         self.state.borrow_mut().steps.push((server, step));
         self.changed.notify_waiters();
+    }
+
+    /// Announces [`Step::Reporting`] from now on.
+    pub(crate) fn announce_reports(self: &Rc<Self>) {
+        let world = Rc::downgrade(self);
+        self.cluster.sim.watch(move |record| {
+            if let Event::RpcSend { .. } = record.event
+                && let Some(server) = record.server()
+                && let Some(world) = world.upgrade()
+                && world.state.borrow_mut().unreported.remove(&server)
+            {
+                world.announce(server, Step::Reporting);
+            }
+            false
+        });
     }
 
     /// Remembers the operation that the running server has just recorded.
