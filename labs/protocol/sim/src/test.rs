@@ -9,9 +9,11 @@ use labrpc_sim::{Link, Options, Sim};
 use protocol::{Node, Rule, Server};
 use scenario::{Run, Scenario, ScenarioResult, Setting};
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::OnceLock;
+use std::time::Duration;
 use tracecheck_rules::recorded::{rules_event, settled_event};
 
 /// A scenario: a story that runs with many seeds. When it ends, so do all faults.
@@ -165,18 +167,13 @@ static SUITE: OnceLock<Suite> = OnceLock::new();
 /// The `main` of a test target with `harness = false`. `start` starts a server, at first and after
 /// each crash.
 pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
-    // The names of rules and tests must differ from each other, and from the judge's rules.
-    let mut names: Vec<&str> =
-        tracecheck::rules().iter().chain([&LINEARIZABILITY]).map(|rule| rule.id).collect();
-    for name in rules.iter().map(|rule| rule.info.id).chain(tests.iter().map(|test| test.name)) {
-        if names.contains(&name) {
-            eprintln!(
-                "error: the name `{name}` is already in use. Give each rule and each test a name \
-                 of its own"
-            );
-            return ExitCode::from(2);
-        }
-        names.push(name);
+    let own_rules = tests.iter().filter_map(|test| test.own_rules.as_ref());
+    if let Some(name) = own_rules.chain([&rules]).find_map(|rules| repeated_name(rules, &tests)) {
+        eprintln!(
+            "error: the name `{name}` is already in use. Give each rule and each test a name of \
+             its own"
+        );
+        return ExitCode::from(2);
     }
 
     protocol::install_subscriber();
@@ -185,6 +182,14 @@ pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
     let suite = SUITE.get_or_init(|| Suite { rules, tests });
     let scenarios: Vec<_> = suite.tests.iter().map(|test| test.scenario(suite)).collect();
     scenario::main(&scenarios, Vec::new())
+}
+
+/// Returns a name that occurs twice among these rules, the judge's rules and the tests.
+fn repeated_name(rules: &[Rule], tests: &[Test]) -> Option<&'static str> {
+    let mut seen: BTreeSet<&str> =
+        tracecheck::rules().iter().chain([&LINEARIZABILITY]).map(|rule| rule.id).collect();
+    let mut names = rules.iter().map(|rule| rule.info.id).chain(tests.iter().map(Test::name));
+    names.find(|name| !seen.insert(name))
 }
 
 /// Runs the test that the harness has selected, and judges it.
@@ -217,6 +222,8 @@ fn run_story(id: RunId, layout: Layout, rules: &'static [Rule], story: Story) ->
         let sim_slot = sim_slot.clone();
         let additions = additions.clone();
         async move |sim: Sim| {
+            // `std::time::Instant` would still show the time at which the previous row ended.
+            sim.advance(Duration::ZERO);
             sim_slot.replace(Some(sim.clone()));
             sim.controller().record(rules_event(rules), None, None);
             let cluster = Cluster::start(sim, &layout, additions);

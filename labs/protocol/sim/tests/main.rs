@@ -8,6 +8,7 @@ mod libraries;
 mod models;
 mod node;
 mod rules;
+mod tables;
 mod tcp;
 
 use libtest_mimic::{Arguments, Trial};
@@ -71,8 +72,15 @@ fn main() -> ExitCode {
     if std::env::var_os(tcp::NODE_VARIABLE).is_some() {
         return tcp::run_node();
     }
-    let modules =
-        [causes::cases, faults::cases, libraries::cases, models::cases, node::cases, rules::cases];
+    let modules = [
+        causes::cases,
+        faults::cases,
+        libraries::cases,
+        models::cases,
+        node::cases,
+        rules::cases,
+        tables::cases,
+    ];
     let mut cases = modules.into_iter().flat_map(|cases| cases());
     if let Ok(name) = std::env::var(CASE_VARIABLE) {
         let case = cases.find(|case| case.test.name() == name).expect("the case exists");

@@ -67,6 +67,7 @@ impl Opinion {
     }
 }
 
+/// Reads the field `peer`, which may be a server or its number.
 fn peer_of(event: &Event) -> Result<Server, Violation> {
     event.get("peer").or_else(|error| event.get("peer").map(Server).or(Err(error)))
 }
@@ -169,6 +170,8 @@ fn check_opinions(trace: &Trace<'_>, wanted: Opinion) -> Result<usize, Violation
 
     for record in trace.records {
         let now = Duration::from_nanos(record.t_ns);
+
+        // Check the views whose time limit has passed.
         if now > next_check {
             next_check = Duration::MAX;
             for view in &views {
@@ -184,6 +187,7 @@ fn check_opinions(trace: &Trace<'_>, wanted: Opinion) -> Result<usize, Violation
             }
         }
 
+        // A fault or its end changes what is required.
         if faults.update(record) {
             for view in &mut views {
                 if faults.down.contains(&view.observer) {
@@ -192,11 +196,12 @@ fn check_opinions(trace: &Trace<'_>, wanted: Opinion) -> Result<usize, Violation
                 }
                 let is_required = faults.required(view.observer, view.peer) == Some(wanted);
                 let since = view.required_since.unwrap_or((record.at, now));
-                view.required_since = Some(since).filter(|_| is_required);
+                view.required_since = is_required.then_some(since);
             }
             next_check = next_check.min(now + wanted.time_limit());
         }
 
+        // An opinion that is due must not change.
         let Some(event) = events.next_if(|event| event.stamp() == record.at) else { continue };
         let peer = peer_of(event)?;
         let is_affected =
@@ -278,7 +283,9 @@ fn check_calls(trace: &Trace<'_>) -> Result<usize, Violation> {
         for &peer in trace.servers.iter().filter(|peer| **peer != observer) {
             let count = replies.get(&(observer.into(), peer.into())).copied().unwrap_or(0);
             let last = trace.records.iter().rfind(|record| record.server() == Some(observer));
-            if let Some(last) = last.filter(|_| count < MIN_REPLIES) {
+            if count < MIN_REPLIES
+                && let Some(last) = last
+            {
                 let message = format!(
                     "In 10 s without faults, {peer} replied to {count} of {observer}'s calls. At \
                      least {MIN_REPLIES} are required."
@@ -295,7 +302,13 @@ fn check_call_rate(trace: &Trace<'_>) -> Result<usize, Violation> {
     // The calls of the last second, for each incarnation of a server and each peer.
     let mut windows: BTreeMap<_, VecDeque<&Record>> = BTreeMap::new();
     for record in trace.records {
-        let schema::Event::RpcSend { to, is_reply: false, .. } = record.event else { continue };
+        let schema::Event::RpcSend { to, method, is_reply: false, .. } = &record.event else {
+            continue;
+        };
+        if protocol::is_cancellation(method) {
+            continue;
+        }
+
         let calls = windows.entry((record.at.node, record.at.inc, to)).or_default();
         calls.retain(|call| Duration::from_nanos(record.t_ns - call.t_ns) < Duration::from_secs(1));
         calls.push_back(record);
@@ -322,7 +335,11 @@ fn check_explanations(trace: &Trace<'_>) -> Result<usize, Violation> {
     let mut suspicions = 0;
     for event in &trace.events {
         match Opinion::of(event) {
-            None => explained.extend(peer_of(event).ok().map(|peer| (event.node, peer))),
+            None => {
+                if let Ok(peer) = peer_of(event) {
+                    explained.insert((event.node, peer));
+                }
+            }
             Some(Opinion::Trusted) => {}
             Some(Opinion::Suspected) => {
                 let peer = peer_of(event)?;

@@ -14,8 +14,11 @@ pub(crate) const S1: Server = Server(1);
 pub(crate) const S2: Server = Server(2);
 pub(crate) const S3: Server = Server(3);
 pub(crate) const NS_PER_MS: u64 = 1_000_000;
+/// A call and its reply take just under 300 ms, so that a deadline of 300 ms is enough.
+pub(crate) const SLOW_DELAY_MS: u64 = 149;
 /// The delays of late messages, in milliseconds.
 const LATE_MS: [u64; 5] = [400, 900, 1_500, 2_500, 4_500];
+const SUSPECTS_RULE: &str = "`suspects` returns the peers that a server suspects.";
 
 pub(crate) async fn wait_ms(ms: u64) {
     tokio::time::sleep(Duration::from_millis(ms)).await;
@@ -65,7 +68,11 @@ async fn await_lost_call(cluster: &Cluster) {
     let is_lost = Rc::new(Cell::new(false));
     let flag = is_lost.clone();
     cluster.sim.watch(move |record| {
-        flag.set(flag.get() || matches!(record.event, Event::RpcLost { .. }));
+        if let Event::RpcLost { method, .. } = &record.event
+            && !protocol::is_cancellation(method)
+        {
+            flag.set(true);
+        }
         false
     });
     for _ in 0..200 {
@@ -85,15 +92,31 @@ pub(crate) static SUSPECTS: Procedure<(), Option<Vec<Server>>> = Procedure {
     },
 };
 
-pub(crate) async fn check_suspects(cluster: &Cluster, expected: &[Server]) {
-    let Some(mut suspects) = cluster.call(&SUSPECTS, ()).await else { return };
+/// Checks s1's method `suspects`, if it replies.
+async fn check_suspects(cluster: &Cluster, expected: &[Server]) {
+    if let Some(suspects) = cluster.call(&SUSPECTS, ()).await {
+        compare_suspects(cluster, suspects, expected);
+    }
+}
+
+/// Checks s1's method `suspects`, which must reply.
+pub(crate) async fn require_suspects(cluster: &Cluster, expected: &[Server]) {
+    match cluster.call(&SUSPECTS, ()).await {
+        Some(suspects) => compare_suspects(cluster, suspects, expected),
+        None => {
+            let message = "s1's method `suspects` did not reply.".to_owned();
+            fail_on_s1(cluster, "suspects", SUSPECTS_RULE, message);
+        }
+    }
+}
+
+fn compare_suspects(cluster: &Cluster, mut suspects: Vec<Server>, expected: &[Server]) {
     suspects.sort();
     if suspects != expected {
         let message = format!(
             "s1's method `suspects` returned {suspects:?}, but its events say {expected:?}."
         );
-        let rule = "`suspects` returns the peers that a server suspects.";
-        fail_on_s1(cluster, "suspects", rule, message);
+        fail_on_s1(cluster, "suspects", SUSPECTS_RULE, message);
     }
 }
 
@@ -131,7 +154,7 @@ pub(crate) async fn slow_peers(cluster: Cluster) {
 pub(crate) async fn hiccups(cluster: Cluster) {
     settle(&cluster).await;
     info!("Replies take 300 ms");
-    cluster.sim.links(&Link::reliable().with_fixed_delay(150));
+    cluster.sim.links(&Link::reliable().with_fixed_delay(SLOW_DELAY_MS));
     settle(&cluster).await;
     cluster.sim.links(&Link::reliable());
 

@@ -2,7 +2,7 @@
 //! detectors still work. The rules in `judge` decide what they have to do about each fault.
 
 use crate::judge::{RELIABLE, UNRELIABLE};
-use crate::stories::{NS_PER_MS, S1, S2, S3, check_suspects, wait_ms};
+use crate::stories::{NS_PER_MS, S1, S2, S3, SLOW_DELAY_MS, require_suspects, wait_ms};
 use labrpc::schema::{Event, Record};
 use protocol_sim::{Cluster, Link, Row};
 use std::fmt;
@@ -76,7 +76,7 @@ impl Fault {
             }
             Fault::SlowNetwork => {
                 info!("Replies take 300 ms");
-                change_links(cluster, |link| *link = link.clone().with_fixed_delay(150));
+                change_links(cluster, |link| *link = link.clone().with_fixed_delay(SLOW_DELAY_MS));
             }
             Fault::LostCalls => change_links(cluster, |link| link.lose_requests = 1_000),
         }
@@ -156,8 +156,8 @@ impl Step {
     fn matches(self, record: &Record) -> bool {
         let is_on = |server| record.server() == Some(server);
         match (self, &record.event) {
-            (Step::Called, Event::RpcSend { to, is_reply: false, .. }) => {
-                is_on(S1) && *to == S2.into()
+            (Step::Called, Event::RpcSend { to, method, is_reply: false, .. }) => {
+                is_on(S1) && *to == S2.into() && !protocol::is_cancellation(method)
             }
             (Step::Replied, Event::RpcSend { to, is_reply: true, .. }) => {
                 is_on(S2) && *to == S1.into()
@@ -203,7 +203,7 @@ fn row(description: &str, servers: u8, faults: impl AsyncFnOnce(&Cluster) + 'sta
         Step::Replied.reach(&cluster).await;
         cluster.sim.pause(S2);
         wait_ms(SUSPECT_MS).await;
-        check_suspects(&cluster, &[S2]).await;
+        require_suspects(&cluster, &[S2]).await;
 
         // Otherwise, the calls after the story would take most of a table's time.
         for server in cluster.servers() {
@@ -262,7 +262,7 @@ fn peers_return_in_turn() -> Row {
         }
         while !down.is_empty() {
             wait_ms(SUSPECT_MS).await;
-            check_suspects(cluster, &down).await;
+            require_suspects(cluster, &down).await;
             cluster.restart(down.remove(down.len() / 2));
         }
     })
@@ -307,7 +307,7 @@ fn outage(start_ms: u64, outage: Outage) -> Row {
         wait_ms(ms).await;
         if is_long {
             if matches!(fault, Fault::PeerDown | Fault::PeerPaused | Fault::LinkCut) {
-                check_suspects(cluster, &[S2]).await;
+                require_suspects(cluster, &[S2]).await;
             }
             // The worst moment for the end is just after a call has been lost.
             Step::Called.reach(cluster).await;

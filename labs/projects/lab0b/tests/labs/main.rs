@@ -92,7 +92,7 @@ fn main() -> ExitCode {
             "The same fault occurs ten times, in one task or on one worker.",
             tables::repetitions),
         Test::table("lab0b_22_recovery",
-            "The coordinator crashes at each write to its disk, after the job, and repeatedly.",
+            "The coordinator crashes at each write to its disk, after each phase, and repeatedly.",
             tables::recoveries),
     ];
     protocol_sim::main(lab0b::start, Vec::new(), tests)

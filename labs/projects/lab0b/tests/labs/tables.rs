@@ -75,6 +75,7 @@ fn both_at_once(moment: Moment, first: Outage, second: Outage) -> Row {
         let worker = injector.reach(moment).await?;
         let target = if hits_other { other_worker(worker) } else { worker };
         tokio::join!(injector.inject(first, worker), injector.inject(second, target));
+        check_retries_after(injector, [first, second]).await;
         Some(())
     })
 }
@@ -98,8 +99,18 @@ fn one_after_the_other(phase: Phase, first: Outage, second: Outage) -> Row {
             }
         };
         tokio::join!(injector.inject(first, worker), later);
+        check_retries_after(injector, [first, second]).await;
         Some(())
     })
+}
+
+/// A quick restart of the coordinator must not delay the retry of a crashed worker's task. Other
+/// faults may, for example by losing the next assignment.
+async fn check_retries_after(injector: &Injector, outages: [Outage; 2]) {
+    if outages.iter().any(|outage| outage.fault == Fault::CoordinatorDown) {
+        injector.world.finish().await;
+        stories::check_retries(&injector.world);
+    }
 }
 
 /// What happens while a worker is stalled.
@@ -123,6 +134,7 @@ pub(crate) fn overlaps() -> Vec<Row> {
     let moments = [
         (Computed(Map), [Calling(Map), Writing(Map), Reporting(Map), Calling(Reduce)].as_slice()),
         (Writing(Map), &[Writing(Map), Reading]),
+        (Calling(Reduce), &[Calling(Reduce)]),
         (Reading, &[Writing(Reduce), Reporting(Reduce)]),
         (Computed(Reduce), &[Reading, Calling(Reduce), Writing(Reduce), Reporting(Reduce)]),
         (Writing(Reduce), &[Reading, Writing(Reduce)]),
@@ -160,6 +172,7 @@ fn overlap(stall: Moment, meanwhile: Meanwhile, resume: Moment, afterwards: Afte
     row(description, 2, ONE_TASK_EACH, async move |injector| {
         let late = injector.reach(stall).await?;
         let other = other_worker(late);
+        injector.world.note_fault(late, "stalled in");
         injector.begin(Fault::WorkerStalled, late);
         match meanwhile {
             Meanwhile::Nothing => {}
@@ -170,6 +183,10 @@ fn overlap(stall: Moment, meanwhile: Meanwhile, resume: Moment, afterwards: Afte
         }
 
         injector.reach(resume).await;
+        // A restart of the other worker may lose the next assignment.
+        if !matches!(meanwhile, Meanwhile::OtherWorkerRestarts) {
+            stories::check_retries(&injector.world);
+        }
         if matches!(resume, Moment::Writing(_)) {
             sleep(WRITE_TIME / 2).await;
         }
@@ -307,7 +324,9 @@ fn fault_in_many_tasks(phase: Phase, outage: Outage) -> Row {
 pub(crate) fn recoveries() -> Vec<Row> {
     // Enough for a write and a sync when each task is assigned, and when it is finished.
     let mut rows = Vec::from_iter((1..=16).map(crash_at_disk_operation));
-    rows.push(crash_after_the_job());
+    for fault in Fault::ALL.into_iter().filter(|fault| *fault != Fault::WorkerGone) {
+        rows.extend([Map, Reduce].map(|phase| crash_after_phase(phase, fault.usual())));
+    }
     for (inputs, partitions) in [(12, 12), (3, 12), (12, 3)] {
         let shape = Shape { inputs, partitions };
         for first in [None, Some(Map), Some(Reduce)] {
@@ -337,13 +356,25 @@ fn crash_at_disk_operation(number: u64) -> Row {
     })
 }
 
-fn crash_after_the_job() -> Row {
-    let description = "The coordinator crashes 2 s after it has returned, and all servers restart.";
-    row(description.to_owned(), 1, TWO_TASKS_EACH, async |injector| {
+/// A task must also be durable if its report was late or repeated, or came from a second attempt.
+fn crash_after_phase(phase: Phase, outage: Outage) -> Row {
+    let moment = Moment::Computed(phase);
+    let description = format!(
+        "When the only worker {moment}, {outage}. Both servers restart 2 s after that phase."
+    );
+    row(description, 1, TWO_TASKS_EACH, async move |injector| {
         let world = &injector.world;
-        world.finish().await;
-        sleep(2 * SECOND).await;
+        world.task_time.set(LONG_TASK);
+        injector.inject(outage, injector.reach(moment).await?).await;
+        if phase == Map {
+            injector.reach(Moment::Calling(Reduce)).await?;
+        } else {
+            world.finish().await;
+        }
+
         let finished = world.finished_tasks();
+        sleep(2 * SECOND).await;
+        // If `coordinator` has returned, it has to do so again.
         world.state.borrow_mut().is_finished = false;
         tokio::join!(
             restart_coordinator(injector),
