@@ -40,12 +40,12 @@ pub(crate) fn cases() -> Vec<Case> {
         Case {
             rules: vec![peers()],
             report: &["missed"],
-            ..Case::new(Test::table("tables_03_row_misses_a_rule", "", || rows(async |_| {})))
+            ..Case::new(Test::table("tables_03_row_misses_a_rule", "", || rows(|_| async {})))
         },
         Case {
             report: &["the name `peers` is already in use"],
             ..Case::new(
-                Test::new("tables_04_own_rules_share_a_name", "", async |_| {})
+                Test::new("tables_04_own_rules_share_a_name", "", |_| async {})
                     .rules(vec![peers(), peers()]),
             )
         },
