@@ -7,6 +7,7 @@ mod faults;
 mod libraries;
 mod models;
 mod node;
+mod original;
 mod rules;
 mod tables;
 mod tcp;
@@ -72,12 +73,16 @@ fn main() -> ExitCode {
     if std::env::var_os(tcp::NODE_VARIABLE).is_some() {
         return tcp::run_node();
     }
+    if let Some(code) = original::run_child() {
+        return code;
+    }
     let modules = [
         causes::cases,
         faults::cases,
         libraries::cases,
         models::cases,
         node::cases,
+        original::cases,
         rules::cases,
         tables::cases,
     ];
@@ -96,5 +101,6 @@ fn main() -> ExitCode {
         tcp::server_calls_client();
         Ok(())
     });
-    libtest_mimic::run(&Arguments::from_args(), cases.map(trial).chain([tcp]).collect()).exit_code()
+    let trials = cases.map(trial).chain([tcp]).chain(original::trials());
+    libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
 }
