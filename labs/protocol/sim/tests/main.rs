@@ -8,6 +8,7 @@ mod libraries;
 mod models;
 mod node;
 mod original;
+mod reports;
 mod rules;
 mod tables;
 mod tcp;
@@ -83,6 +84,7 @@ fn main() -> ExitCode {
         models::cases,
         node::cases,
         original::cases,
+        reports::cases,
         rules::cases,
         tables::cases,
     ];
