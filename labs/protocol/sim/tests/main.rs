@@ -10,6 +10,7 @@ mod node;
 mod original;
 mod reports;
 mod rules;
+mod tables;
 mod tcp;
 
 use libtest_mimic::{Arguments, Trial};
@@ -82,9 +83,10 @@ fn main() -> ExitCode {
         libraries::cases,
         models::cases,
         node::cases,
-        reports::cases,
         original::cases,
+        reports::cases,
         rules::cases,
+        tables::cases,
     ];
     let mut cases = modules.into_iter().flat_map(|cases| cases());
     if let Ok(name) = std::env::var(CASE_VARIABLE) {

@@ -3,13 +3,17 @@
 use crate::explain::Calls;
 use labrpc::schema::{self, Record, Stamp};
 use protocol::{Event, NodeId, Rule, Server, Trace, Violation};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// The events with which a test says whether healthy servers can rely on the network.
 pub(crate) const UNRELIABLE: &str = "The network is unreliable";
 pub(crate) const RELIABLE: &str = "The network is reliable";
 
+pub(crate) const FEW_CALLS: &str = "A server makes at most ten calls per second to each peer.";
+pub(crate) const MAX_CALLS_PER_S: u64 = 10;
+/// At that pace, a single second may have an extra call at each end.
+const MAX_CALLS_IN_ANY_SECOND: usize = MAX_CALLS_PER_S as usize + 2;
 const MIN_REPLIES: usize = 5;
 
 pub(crate) fn detection() -> Rule {
@@ -24,6 +28,10 @@ pub(crate) fn accuracy() -> Rule {
 
 pub(crate) fn calls() -> Rule {
     Rule::named("calls", "Every server keeps calling every peer.").check(check_calls)
+}
+
+pub(crate) fn few_calls() -> Rule {
+    Rule::named("few-calls", FEW_CALLS).check(check_call_rate)
 }
 
 pub(crate) fn explanation() -> Rule {
@@ -59,6 +67,7 @@ impl Opinion {
     }
 }
 
+/// Reads the field `peer`, which may be a server or its number.
 fn peer_of(event: &Event) -> Result<Server, Violation> {
     event.get("peer").or_else(|error| event.get("peer").map(Server).or(Err(error)))
 }
@@ -161,6 +170,8 @@ fn check_opinions(trace: &Trace<'_>, wanted: Opinion) -> Result<usize, Violation
 
     for record in trace.records {
         let now = Duration::from_nanos(record.t_ns);
+
+        // Check the views whose time limit has passed.
         if now > next_check {
             next_check = Duration::MAX;
             for view in &views {
@@ -176,6 +187,7 @@ fn check_opinions(trace: &Trace<'_>, wanted: Opinion) -> Result<usize, Violation
             }
         }
 
+        // A fault or its end changes what is required.
         if faults.update(record) {
             for view in &mut views {
                 if faults.down.contains(&view.observer) {
@@ -184,11 +196,12 @@ fn check_opinions(trace: &Trace<'_>, wanted: Opinion) -> Result<usize, Violation
                 }
                 let is_required = faults.required(view.observer, view.peer) == Some(wanted);
                 let since = view.required_since.unwrap_or((record.at, now));
-                view.required_since = Some(since).filter(|_| is_required);
+                view.required_since = is_required.then_some(since);
             }
             next_check = next_check.min(now + wanted.time_limit());
         }
 
+        // An opinion that is due must not change.
         let Some(event) = events.next_if(|event| event.stamp() == record.at) else { continue };
         let peer = peer_of(event)?;
         let is_affected =
@@ -270,7 +283,9 @@ fn check_calls(trace: &Trace<'_>) -> Result<usize, Violation> {
         for &peer in trace.servers.iter().filter(|peer| **peer != observer) {
             let count = replies.get(&(observer.into(), peer.into())).copied().unwrap_or(0);
             let last = trace.records.iter().rfind(|record| record.server() == Some(observer));
-            if let Some(last) = last.filter(|_| count < MIN_REPLIES) {
+            if count < MIN_REPLIES
+                && let Some(last) = last
+            {
                 let message = format!(
                     "In 10 s without faults, {peer} replied to {count} of {observer}'s calls. At \
                      least {MIN_REPLIES} are required."
@@ -283,16 +298,52 @@ fn check_calls(trace: &Trace<'_>) -> Result<usize, Violation> {
     Ok(replies.len())
 }
 
+fn check_call_rate(trace: &Trace<'_>) -> Result<usize, Violation> {
+    // The calls of the last second, for each incarnation of a server and each peer.
+    let mut windows: BTreeMap<_, VecDeque<&Record>> = BTreeMap::new();
+    for record in trace.records {
+        let schema::Event::RpcSend { to, method, is_reply: false, .. } = &record.event else {
+            continue;
+        };
+        if protocol::is_cancellation(method) {
+            continue;
+        }
+
+        let calls = windows.entry((record.at.node, record.at.inc, to)).or_default();
+        calls.retain(|call| Duration::from_nanos(record.t_ns - call.t_ns) < Duration::from_secs(1));
+        calls.push_back(record);
+        if calls.len() > MAX_CALLS_IN_ANY_SECOND {
+            let message =
+                format!("{} called {to} {} times within 1 s.", record.at.node, calls.len());
+            let violation = Violation::new(message).shown_at(calls[0].at, "the first call");
+            return Err(violation.shown_at(record.at, "the last call"));
+        }
+    }
+    Ok(windows.len())
+}
+
 fn check_explanations(trace: &Trace<'_>) -> Result<usize, Violation> {
+    // A server that resumes may suspect its peers at once, and its pause explains that.
+    let mut resumed = BTreeSet::new();
+    for record in trace.records {
+        if let schema::Event::Resume { server_id } = record.event {
+            resumed.insert(NodeId::from(server_id));
+        }
+    }
+
     let mut explained = BTreeSet::new();
     let mut suspicions = 0;
     for event in &trace.events {
         match Opinion::of(event) {
-            None => explained.extend(peer_of(event).ok().map(|peer| (event.node, peer))),
+            None => {
+                if let Ok(peer) = peer_of(event) {
+                    explained.insert((event.node, peer));
+                }
+            }
             Some(Opinion::Trusted) => {}
             Some(Opinion::Suspected) => {
                 let peer = peer_of(event)?;
-                if !explained.contains(&(event.node, peer)) {
+                if !explained.contains(&(event.node, peer)) && !resumed.contains(&event.node) {
                     let message = format!(
                         "{} suspected {peer}, but none of its earlier events has the field \
                          peer={peer}.",
@@ -305,7 +356,7 @@ fn check_explanations(trace: &Trace<'_>) -> Result<usize, Violation> {
         }
     }
     if suspicions == 0 && trace.is_complete {
-        return Err(Violation::new("Two servers crashed, but no server recorded \"Suspected\"."));
+        return Err(Violation::new("A peer was silent, but no server recorded \"Suspected\"."));
     }
     Ok(suspicions)
 }
