@@ -366,11 +366,12 @@ fn find_cause(world: &World) -> Violation {
     let Some(Call { worker, record, .. }) = state.calls.iter().rfind(|call| call.task == task)
     else {
         return Violation::new(if !is_reducing {
-            let (calls, inputs) = (state.calls.len(), world.job.shape.inputs);
-            format!(
-                "the workers have called `map` {} for the {inputs} inputs, but never `reduce`",
-                times(calls)
-            )
+            let calls = times(state.calls.len());
+            let inputs = match world.job.shape.inputs {
+                1 => "the only input".to_owned(),
+                count => format!("the {count} inputs"),
+            };
+            format!("the workers have called `map` {calls} for {inputs}, but never `reduce`")
         } else if world.job.keys_of(partition).next().is_none() {
             format!("no worker has written {name}, whose partition has no keys")
         } else {
