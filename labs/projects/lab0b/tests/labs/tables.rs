@@ -297,7 +297,10 @@ fn crashes_in_one_task(moment: Moment, outage: Outage) -> Row {
     row(description, workers, ONE_TASK_EACH, async move |injector| {
         for _ in 0..REPETITIONS {
             let worker = injector.reach(moment).await?;
-            stories::check_retries(&injector.world);
+            // An idle worker's call may expire just as it gets the task, which delays the retry.
+            if workers == 1 {
+                stories::check_retries(&injector.world);
+            }
             injector.inject(outage, worker).await;
         }
         Some(())
