@@ -68,3 +68,23 @@ fn words_are_counted_although_servers_are_killed() {
         assert!(traces.contains(&format!(r#""name":"{event}""#)), "no trace has {event}");
     }
 }
+
+/// A stack overflow ends a process with SIGABRT.
+#[test]
+#[cfg(unix)]
+fn a_server_that_aborts_is_not_restarted() {
+    let programs = build_programs(testkit::workspace_root(), &["lab0b"]).expect("it builds");
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    std::fs::write(folder.path().join("input"), "word").expect("it is writable");
+    for signal in ["ABRT", "ILL"] {
+        let mut command = Command::new(programs.join("lab0b"));
+        command.current_dir(folder.path()).args([signal, "input"]);
+        let (_process, output) = Process::start_piped(&mut command).expect("it starts");
+        let mut lines = output.lines().map(|line| line.expect("it prints text"));
+        let first = lines.next().expect("it starts the coordinator");
+        let (_, id) = first.split_once("kill -9 ").expect("it names the command");
+        let status = Command::new("sh").args(["-c", &format!("kill -{signal} {id}")]).status();
+        assert!(status.is_ok_and(|status| status.success()));
+        assert!(!lines.any(|line| line.contains("was killed")));
+    }
+}
