@@ -252,23 +252,25 @@ fn an_empty_file_accounts_for_a_skipped_incarnation() {
     let entries = [(1, 1, 11)];
     let first = || Script::of(3).new_incarnation(s(1)).start(2).start(3).clone();
     let later = Script::with_leader().new_incarnation(s(3)).new_incarnation(s(3)).start(3).end();
-    for (script, code) in [
-        (first().start(1).election(1, 2, 1).end(), 0),
-        (first().leads(1).start_with(1, 1, &entries).elected(1, 1).end(), 0),
-        (first().start(1).campaign(2, 1).elected(2, 1).end(), 1),
-        (later, 0),
+    for (script, name, code) in [
+        (first().start(1).election(1, 2, 1).end(), "s1-1.jsonl", 0),
+        (first().leads(1).start_with(1, 1, &entries).elected(1, 1).end(), "s1-1.jsonl", 0),
+        (first().start(1).campaign(2, 1).elected(2, 1).end(), "s1-1.jsonl", 1),
+        (later, "s3-2.jsonl", 0),
     ] {
         let script = foreign(script);
         let header = text(&script.header, []);
         let cli = folder(parts(&script), "jsonl");
-        cli.file("stderr.log", "");
+        for unrelated in ["stderr.log", "c1-1.jsonl", "s2-2.jsonl", "s3-4.jsonl"] {
+            cli.file(unrelated, "");
+        }
         expect(cli.run(&["check", "."]), 3, "UNKNOWN");
         for content in [&header, &header[..9], ""] {
-            cli.file("killed.jsonl", content);
+            cli.file(name, content);
             expect(cli.run(&["check", "."]), code, "1 skipped incarnation");
         }
         let joined = header + &parts(&script).concat();
-        expect(cli.run_with_input(&["check", "-"], &joined), code, "1 skipped incarnation");
+        expect(cli.run_with_input(&["check", "-"], &joined), 3, "UNKNOWN");
     }
 
     // One file explains neither two incarnations, nor one that sent a message.
@@ -276,7 +278,7 @@ fn an_empty_file_accounts_for_a_skipped_incarnation() {
     cited.records.retain(|record| record.server() != Some(s(1)) || record.at.inc > 1);
     for script in [cited, first().new_incarnation(s(1)).start(1).end()] {
         let cli = folder(parts(&foreign(script)), "jsonl");
-        cli.file("killed.jsonl", "");
+        cli.file("s1-1.jsonl", "");
         expect(cli.run(&["check", "."]), 3, "the records of s1 before");
     }
 }

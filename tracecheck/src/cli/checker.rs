@@ -52,8 +52,8 @@ pub struct Checker {
     last_stamps: BTreeMap<Node, Stamp>,
     /// The first record of each file whose predecessor is missing.
     after_gaps: Vec<Stamp>,
-    /// The number of files that end before their first record.
-    empty_files: u64,
+    /// The names of the files that end before their first record.
+    empty_files: Vec<String>,
     /// The `seq` of the last record, by node and incarnation.
     last_seqs: BTreeMap<(Node, u32), u64>,
     /// The highest `seq` that a cause names, by server and incarnation.
@@ -106,7 +106,7 @@ impl Checker {
             last_t_ns: 0,
             last_stamps: BTreeMap::new(),
             after_gaps: Vec::new(),
-            empty_files: 0,
+            empty_files: Vec::new(),
             last_seqs: BTreeMap::new(),
             cited_seqs: BTreeMap::new(),
             project: None,
@@ -129,7 +129,7 @@ impl Checker {
         }
         checker.order_doubt.clone_from(&files.order_doubt);
         checker.first_locations = files.first_locations();
-        checker.empty_files = files.empty_files;
+        checker.empty_files.clone_from(&files.empty_files);
         Ok(checker)
     }
 
@@ -184,24 +184,35 @@ impl Checker {
         }
     }
 
-    /// Accepts the incarnations that another recorder's servers skip, if there is an empty file for
-    /// each, and no cause names them. Returns a note, because such a file does not name its server.
+    /// Whether an incarnation has left an empty file. Only a name such as `s1-2.jsonl` shows whose
+    /// file it is, because all headers are the same.
+    fn has_empty_file(&self, node: Node, inc: u32) -> bool {
+        let stem = format!("{node}-{inc}");
+        self.empty_files.iter().any(|name| Path::new(name).file_stem() == Some(stem.as_ref()))
+    }
+
+    /// Accepts the incarnations that another recorder's servers skip, if each has an empty file,
+    /// and no cause names it. Returns a note about them.
     fn account_for_empty_files(&mut self) -> Option<String> {
+        let mut skipped: u64 = 0;
         let servers = self.last_stamps.values().filter(|last| last.node.server().is_some());
-        let started: u64 = servers.map(|last| u64::from(last.inc)).sum();
-        let recorded = self.last_seqs.keys().filter(|(node, _)| node.server().is_some()).count();
-        let skipped = started.saturating_sub(recorded as u64);
-        let is_cited = self.cited_seqs.keys().any(|cited| !self.last_seqs.contains_key(cited));
-        if self.is_from_kit || is_cited || skipped == 0 || skipped > self.empty_files {
+        for &Stamp { node, inc: last, .. } in servers {
+            for inc in (1..last).filter(|inc| !self.last_seqs.contains_key(&(node, *inc))) {
+                if !self.has_empty_file(node, inc) || self.cited_seqs.contains_key(&(node, inc)) {
+                    return None;
+                }
+                skipped += 1;
+            }
+        }
+        if self.is_from_kit || skipped == 0 {
             return None;
         }
 
         self.judge.allow_empty_starts();
         self.after_gaps.retain(|at| at.seq > 1 || at.node.server().is_none());
         Some(format!(
-            "assuming that a kill at startup explains {} and {} without records",
-            pluralize(skipped, "skipped incarnation"),
-            pluralize(self.empty_files, "file")
+            "assuming that a kill at startup explains {} with an empty file",
+            pluralize(skipped, "skipped incarnation")
         ))
     }
 

@@ -55,8 +55,8 @@ pub struct Files {
     error: Option<InputError>,
     /// Remarks on lines that are not judged, such as the last one of a process that was killed.
     pub notes: Vec<String>,
-    /// The number of merged files that end before their first record.
-    pub(super) empty_files: u64,
+    /// The names of the merged files that end before their first record.
+    pub(super) empty_files: Vec<String>,
     /// The rules that the headers waive.
     pub(super) waived: Vec<&'static RuleInfo>,
     /// Why the causes of a converted log may be incomplete.
@@ -112,7 +112,7 @@ impl Files {
                     sources.push(file);
                 }
                 Err(error) if error.is_cut() || matches!(error.problem, Problem::Empty) => {
-                    files.empty_files += 1;
+                    files.empty_files.push(name.to_owned());
                     files.notes.push(format!(
                         "{name} has no complete header: its process was killed at startup"
                     ));
@@ -153,7 +153,7 @@ impl Files {
             waivers::check_allowed(&source.header.header, &self.waived)
                 .map_err(|error| (format!("{}: {error}", source.name), Status::Unreadable))?;
             let Some(first) = source.peek() else {
-                self.empty_files += 1;
+                self.empty_files.push(source.name.clone());
                 self.note_end(&mut source);
                 match self.error.take() {
                     Some(error) => return Err(error),

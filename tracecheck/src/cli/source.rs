@@ -85,8 +85,7 @@ impl Source {
         is_concatenated || (is_cluster && !has_ended)
     }
 
-    /// Moves the records that were read ahead into one source for each header and node. A header
-    /// without records gets an empty one.
+    /// Moves the records that were read ahead into one source for each header and node.
     pub(super) fn split(&mut self) -> Vec<Source> {
         let Some(Reader { headers, .. }) = &self.reader else { return Vec::new() };
         let mut parts: BTreeMap<(usize, Node), Source> = BTreeMap::new();
@@ -96,10 +95,6 @@ impl Source {
             let part = parts.entry((index, record.at.node)).or_insert_with(new_part);
             part.ahead.push_back((line, record));
         }
-
-        let used: BTreeSet<usize> = parts.keys().map(|(index, _)| *index).collect();
-        let unused = (0..headers.len()).filter(|index| !used.contains(index));
-        let empty = unused.map(|index| Source::empty(self.number, &self.name, &headers[index]));
-        parts.into_values().chain(empty).collect()
+        parts.into_values().collect()
     }
 }
