@@ -184,3 +184,17 @@ fn any_text_can_be_read_as_python() {
         assert_eq!(of(""), of("# It's mine (\n\n"), "{text:?}");
     }
 }
+
+#[test]
+fn the_solution_of_lab_0_is_recognized_with_and_without_tarpc_semantics() {
+    let line = "node.use_tarpc_semantics();";
+    for lab in ["lab0a", "lab0b"] {
+        for replacement in [line, ""] {
+            let paths = &SOLUTION.list.part(lab).expect("the part exists").files;
+            let edit = |path: &String| file(path, &source(path).replace(line, replacement));
+            let files: Files = paths.iter().flat_map(edit).collect();
+            assert!(SOLUTION.is_copied_in(lab, &files), "{lab} with `{replacement}`");
+            assert_eq!(fingerprint(lab, &files), REFERENCE, "{lab} with `{replacement}`");
+        }
+    }
+}

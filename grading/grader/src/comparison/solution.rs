@@ -3,7 +3,9 @@
 use super::verbatim::{has_python_solution, has_rust_solution};
 use labs::files::Files;
 use labs::student_files::{CORE_DIR, OWN_CORE, PYTHON_CORE, StudentFiles};
-use std::borrow::Cow;
+
+/// Comparisons ignore this line, because the solution of lab 0 was also released without it.
+const OPTIONAL_LINE: &str = "node.use_tarpc_semantics();";
 
 /// The reference solution.
 #[derive(Clone, Debug)]
@@ -54,7 +56,8 @@ impl Solution {
     }
 }
 
-/// Returns the text of a file, which is empty if the file is missing.
-pub(super) fn text<'a>(files: &'a Files, path: &str) -> Cow<'a, str> {
-    files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default()
+/// Returns the text to compare, which is empty if the file is missing.
+pub(super) fn text(files: &Files, path: &str) -> String {
+    let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+    text.replace(OPTIONAL_LINE, "")
 }
