@@ -98,6 +98,7 @@ struct PendingCall<'a, Resp> {
     socket: Rc<Socket<Resp>>,
     /// The socket's number of replies when the call was sent.
     replies_before: u64,
+    sent_at: Instant,
 }
 
 impl<Resp> PendingCall<'_, Resp> {
@@ -114,8 +115,9 @@ impl<Resp> PendingCall<'_, Resp> {
 impl<Resp> Drop for PendingCall<'_, Resp> {
     fn drop(&mut self) {
         // Check for a silent socket here too. A caller with a shorter timeout than the
-        // connection's drops the call before `send` would check.
-        if self.socket.calls.silence() >= MAX_SILENCE {
+        // connection's drops the call before `send` would check. Late replies do not excuse a long
+        // wait, because later calls would queue behind the same backlog.
+        if self.sent_at.elapsed() >= MAX_SILENCE || self.socket.calls.silence() >= MAX_SILENCE {
             self.abandon_socket_if_silent();
         }
     }
@@ -176,8 +178,12 @@ where
         let mut pending = None;
         let call_future = async {
             let socket = self.socket().await.map_err(|error| RpcError::Send(Box::new(error)))?;
-            let call =
-                PendingCall { shared: &self.shared, replies_before: socket.replies.get(), socket };
+            let call = PendingCall {
+                shared: &self.shared,
+                replies_before: socket.replies.get(),
+                socket,
+                sent_at: Instant::now(),
+            };
             let call = pending.insert(call);
             let result = call.socket.calls.call(request).await;
             // Even an error from the server shows that the connection works.

@@ -212,3 +212,31 @@ fn a_call_does_not_inherit_the_failure_of_an_abandoned_attempt() {
         client.echo(context(), String::new()).await.expect("the server has been up for a second");
     });
 }
+
+/// On a slow link, every later call would otherwise wait behind the abandoned ones.
+#[test]
+fn a_connection_with_only_late_replies_is_replaced() {
+    run_local(async {
+        let (server, listener, _) = server_and_client().await;
+        let (address, accepted) = Peer::Relay(listener.local_addr()).start().await;
+        let client = client(end(address, long_timeouts()));
+        real_tokio::select! {
+            result = client.wait(context()) => panic!("{result:?}"),
+            () = consume_permits(&server.started, 1) => {}
+        }
+
+        let answer_first_call = async {
+            real_tokio::time::sleep(Duration::from_millis(500)).await;
+            server.gate.add_permits(1);
+            real_tokio::time::sleep(Duration::from_millis(500)).await;
+        };
+        real_tokio::select! {
+            biased;
+            result = client.wait(context()) => panic!("{result:?}"),
+            () = answer_first_call => {}
+        }
+
+        client.echo(context(), String::new()).await.expect("the server is running");
+        assert!(accepted.get() > 1, "every call used the same connection");
+    });
+}
