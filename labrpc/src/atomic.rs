@@ -44,8 +44,7 @@ impl Replacement {
             && let Ok(old) = fs::symlink_metadata(path)
             && old.is_file()
         {
-            // Some file systems have no permissions.
-            let _ = file.set_permissions(old.permissions());
+            copy_access(&old, &file);
         }
         Ok(Replacement { file, temp_path: Some(temp_path.into()), path: path.to_owned() })
     }
@@ -80,6 +79,19 @@ impl Drop for Replacement {
             let _ = fs::remove_file(temp_path);
         }
     }
+}
+
+/// Gives `file` the old file's owner, group and permissions, as far as the system allows. The
+/// permissions alone could lock out those who had access.
+fn copy_access(old: &fs::Metadata, file: &File) {
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::{MetadataExt, fchown};
+        // Any member can set the group, but only root can set the owner.
+        let _ = fchown(file, None, Some(old.gid()));
+        let _ = fchown(file, Some(old.uid()), None);
+    }
+    let _ = file.set_permissions(old.permissions());
 }
 
 /// Like [`fs::write`], but atomic. Nothing is synced, and a symbolic link is replaced.
