@@ -5,7 +5,7 @@ use crate::node::Node;
 use crate::tcp::{ListenError, TcpNetwork};
 use labrpc::real::{FileDisk, HostOptions, OpenError, RealHost};
 use labrpc::schema::{self, ParseNodeError, Record, RunId, Server};
-use labrpc::{JsonLines, Recorder, Sink};
+use labrpc::{JsonLines, NotImplemented, Recorder, Sink};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -73,6 +73,7 @@ pub fn main_with_rules(
         return tracecheck::cli::check::main(rules);
     }
     install_subscriber();
+    install_stub_hook();
     let Err(error) = run(&arguments, server, &rules, client) else { return ExitCode::SUCCESS };
     eprintln!("error: {error}");
     match error {
@@ -80,6 +81,17 @@ pub fn main_with_rules(
         Error::Address(_) | Error::Directory(_) => ExitCode::from(2),
         _ => ExitCode::from(1),
     }
+}
+
+/// Prints the task of a stub that is reached. The default hook would print `Box<dyn Any>`.
+fn install_stub_hook() {
+    let print_panic = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| match panic.payload().downcast_ref() {
+        Some(NotImplemented { what, place }) => {
+            eprintln!("error: not implemented: {what} ({place})");
+        }
+        None => print_panic(panic),
+    }));
 }
 
 /// Runs the node that the arguments name.

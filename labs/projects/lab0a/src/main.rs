@@ -5,6 +5,14 @@ use lab0a::detector::DetectorClient;
 use protocol::{Node, context};
 
 fn start(node: Node) {
+    // Exit on a panic. Otherwise it would end only its task, and the server would keep reporting
+    // outdated suspects.
+    let print_panic = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        print_panic(panic);
+        std::process::exit(1);
+    }));
+
     println!("{} is running. Press Ctrl-C to crash it.", node.id());
     lab0a::start(node);
 }

@@ -2,7 +2,8 @@
 
 use crate::ms;
 use labrpc::process::free_addresses;
-use protocol::{Node, NodeId, context};
+use protocol::{Node, NodeId, Server, context};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -37,8 +38,19 @@ fn start(node: Node) {
     });
 }
 
+/// Reaches a stub, and returns while another task's call is pending.
+async fn leave_unfinished_work(node: Node) {
+    node.use_tarpc_semantics();
+    let client = CallbackClient::from(node.connect(Server(1)));
+    tokio::spawn(async move { client.ring(context()).await });
+    let _ = tokio::spawn(async { labrpc::not_implemented!("Ring back.") }).await;
+}
+
 pub(crate) fn run_node() -> ExitCode {
     protocol::main(start, async |node| {
+        if node.id() == NodeId::Client(2) {
+            return leave_unfinished_work(node).await;
+        }
         let (sender, mut calls) = mpsc::unbounded_channel();
         node.serve(sender.serve());
         for _ in 0..2 {
@@ -68,10 +80,23 @@ fn mistype_arguments(directory: &Path, address: &str) {
     }
 }
 
+/// The stub is named, and the pending call does not disturb the exit.
+fn run_unfinished_client(directory: &Path) {
+    let silent_server = TcpListener::bind("127.0.0.1:0").expect("there is a free port");
+    let address = silent_server.local_addr().expect("it listens").to_string();
+    let mut command = Command::new(std::env::current_exe().expect("the program has a path"));
+    command.env(NODE_VARIABLE, "1").arg("c2").arg(directory).arg(address);
+    let output = command.output().expect("the program starts");
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(text.starts_with("error: not implemented: Ring back. ("), "{text}");
+    assert!(output.status.success() && text.lines().count() == 1, "{text}");
+}
+
 pub(crate) fn server_calls_client() {
     let directory = tempfile::tempdir().expect("a temporary directory can be created");
     let address = free_addresses(1).expect("there is a free port")[0].to_string();
     mistype_arguments(directory.path(), &address);
+    run_unfinished_client(directory.path());
 
     let start = |node| {
         let mut command = Command::new(std::env::current_exe().expect("the program has a path"));
