@@ -29,7 +29,7 @@ const MIN_BACKOFF: Duration = Duration::from_millis(20);
 pub const MAX_BACKOFF: Duration = Duration::from_millis(500);
 /// The backoff is not doubled more often than this, so that the factor cannot overflow.
 const MAX_DOUBLINGS: u32 = 16;
-/// If a call is dropped after this long without any reply on its socket, the socket is abandoned.
+/// A socket is abandoned once dropped calls have waited this long without any reply on it.
 /// Just below a common timeout of callers.
 const MAX_SILENCE: Duration = Duration::from_millis(900);
 
@@ -82,6 +82,8 @@ struct Socket<Resp> {
     opened_at: Instant,
     /// Number of replies received.
     replies: Cell<u64>,
+    /// How long consecutive dropped calls have waited since the last reply.
+    silence: Cell<Duration>,
 }
 
 impl<Resp> Drop for Socket<Resp> {
@@ -98,6 +100,8 @@ struct PendingCall<'a, Resp> {
     socket: Rc<Socket<Resp>>,
     /// The socket's number of replies when the call was sent.
     replies_before: u64,
+    /// The socket's silence at that time.
+    silence_before: Duration,
     sent_at: Instant,
 }
 
@@ -114,10 +118,15 @@ impl<Resp> PendingCall<'_, Resp> {
 
 impl<Resp> Drop for PendingCall<'_, Resp> {
     fn drop(&mut self) {
+        if self.socket.replies.get() != self.replies_before {
+            return;
+        }
+
         // Check for a silent socket here too. A caller with a shorter timeout than the
-        // connection's drops the call before `send` would check. Late replies do not excuse a long
-        // wait, because later calls would queue behind the same backlog.
-        if self.sent_at.elapsed() >= MAX_SILENCE || self.socket.calls.silence() >= MAX_SILENCE {
+        // connection's drops the call before `send` would check.
+        let silence = self.silence_before + self.sent_at.elapsed();
+        self.socket.silence.set(self.socket.silence.get().max(silence));
+        if silence >= MAX_SILENCE {
             self.abandon_socket_if_silent();
         }
     }
@@ -181,6 +190,7 @@ where
             let call = PendingCall {
                 shared: &self.shared,
                 replies_before: socket.replies.get(),
+                silence_before: socket.silence.get(),
                 socket,
                 sent_at: Instant::now(),
             };
@@ -189,6 +199,7 @@ where
             // Even an error from the server shows that the connection works.
             if let Ok(_) | Err(RpcError::Server(_)) = &result {
                 call.socket.replies.set(call.socket.replies.get() + 1);
+                call.socket.silence.set(Duration::ZERO);
                 self.shared.failures.set(0);
             }
             result
@@ -321,5 +332,11 @@ async fn connect<Resp: DeserializeOwned + 'static>(
         // Only log the error, because `run` has already failed the calls in flight.
         tracing::debug!(%address, %error, "the connection failed");
     });
-    Ok(Rc::new(Socket { calls, dispatch, opened_at: Instant::now(), replies: Cell::new(0) }))
+    Ok(Rc::new(Socket {
+        calls,
+        dispatch,
+        opened_at: Instant::now(),
+        replies: Cell::new(0),
+        silence: Cell::default(),
+    }))
 }

@@ -6,7 +6,6 @@
 use super::Stream;
 use super::codec::{ToClient, ToServer};
 use super::frames::{Frames, encode_frame};
-use portable_tokio::time::{Duration, Instant};
 use serde::{Serialize, de::DeserializeOwned};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -31,8 +30,6 @@ pub(super) struct Exchange<Resp> {
     /// The waiting callers, by call ID. `None` if the connection has failed.
     callers: RefCell<Option<BTreeMap<u64, Caller<Resp>>>>,
     next_id: Cell<u64>,
-    /// When the first request since the last reply was sent.
-    silent_since: Cell<Option<Instant>>,
 }
 
 /// Removes a call whose caller is gone.
@@ -49,7 +46,7 @@ impl<Resp> Drop for CallGuard<'_, Resp> {
     }
 }
 
-impl<Resp> Exchange<Resp> {
+impl<Resp: DeserializeOwned> Exchange<Resp> {
     pub(super) fn new(max_frame_bytes: usize, max_in_flight: usize) -> Self {
         Exchange {
             max_frame_bytes,
@@ -58,17 +55,9 @@ impl<Resp> Exchange<Resp> {
             writer: RefCell::default(),
             callers: RefCell::new(Some(BTreeMap::new())),
             next_id: Cell::new(1),
-            silent_since: Cell::default(),
         }
     }
 
-    /// Returns how long requests have gone without any reply, even a late one.
-    pub(super) fn silence(&self) -> Duration {
-        self.silent_since.get().map_or(Duration::ZERO, |since| since.elapsed())
-    }
-}
-
-impl<Resp: DeserializeOwned> Exchange<Resp> {
     /// Sends a request and waits for its reply.
     pub(super) async fn call<Req: Serialize>(&self, request: &Req) -> Result<Resp, RpcError> {
         let _permit = self.permits.acquire().await.map_err(|_| RpcError::Shutdown)?;
@@ -88,9 +77,6 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
             &mut self.write_buffer.borrow_mut(),
         )
         .map_err(|error| RpcError::Send(format!("cannot send the request: {error}").into()))?;
-        if self.silent_since.get().is_none() {
-            self.silent_since.set(Some(Instant::now()));
-        }
         if let Some(writer) = self.writer.borrow_mut().take() {
             writer.wake();
         }
@@ -115,7 +101,6 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
         loop {
             match frames.poll_message::<ToClient<Resp>>(cx) {
                 Poll::Ready(Ok(message)) => {
-                    self.silent_since.set(None);
                     let (id, reply) = message.into_reply();
                     let caller =
                         self.callers.borrow_mut().as_mut().and_then(|waiting| waiting.remove(&id));

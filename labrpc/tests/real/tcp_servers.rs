@@ -240,3 +240,22 @@ fn a_connection_with_only_late_replies_is_replaced() {
         assert!(accepted.get() > 1, "every call used the same connection");
     });
 }
+
+#[test]
+fn a_long_poll_and_briefly_awaited_calls_keep_their_connection() {
+    run_local(async {
+        let (server, listener, _) = server_and_client().await;
+        let (address, accepted) = Peer::Relay(listener.local_addr()).start().await;
+        let client = client(end(address, long_timeouts()));
+        let poller = client.clone();
+        spawn_local(async move { poller.wait(context()).await });
+        consume_permits(&server.started, 1).await;
+
+        for _ in 0..2 {
+            real_tokio::time::sleep(Duration::from_secs(1)).await;
+            drop(futures::FutureExt::now_or_never(client.wait(context())));
+        }
+        client.echo(context(), String::new()).await.expect("the server is running");
+        assert_eq!(accepted.get(), 1);
+    });
+}
