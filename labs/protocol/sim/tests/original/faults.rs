@@ -94,12 +94,25 @@ async fn paused_server(cluster: Cluster) {
     expect(&cluster, faults, &["2 sent", "8 received", "8 the caller cancelled"]).await;
 }
 
+/// A reply from the last moment of the default time limit still reaches the caller.
+async fn last_moment(cluster: Cluster) {
+    cluster.sim.pause(CALLEE);
+    cluster.client(async |node| {
+        node.use_tarpc_semantics();
+        let client = ProbeClient::from(node.connect(CALLEE));
+        client.waits(protocol::context()).await.expect("the reply arrives in time");
+    });
+    sleep(protocol::CALL_TIMEOUT).await;
+    cluster.sim.resume(CALLEE);
+}
+
 pub(crate) fn cases() -> Vec<Case> {
     let tests = [
         Test::new("original_02_lost_cancellation", "", lost),
         Test::new("original_03_repeated_request", "", repeated_request),
         Test::new("original_04_late_across_restart", "", late_across_restart),
         Test::new("original_05_paused_server", "", paused_server),
+        Test::new("original_06_last_moment", "", last_moment),
     ];
     tests.into_iter().map(|test| Case { start, ..Case::new(test) }).collect()
 }
