@@ -321,9 +321,10 @@ fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     None
 }
 
-/// Whether the run triggered this rule, and obeyed it.
+/// Whether the run triggered this rule, and obeyed it. A test's own rules may share an ID.
 pub(crate) fn is_exercised(run: &Run, id: &str) -> bool {
-    matches!(run.verdicts.get(id), Some(Verdict::Pass(obligations)) if *obligations > 0)
+    let mut verdicts = run.verdicts.iter().filter(|(rule, _)| rule.id == id).peekable();
+    verdicts.peek().is_some() && verdicts.all(|(_, verdict)| matches!(verdict, Verdict::Pass(1..)))
 }
 
 /// Describes a rule that was never triggered. Lists the events that the rule checks but that are

@@ -54,10 +54,12 @@ pub(crate) fn play_all(
 }
 
 fn has_passed(run: &Run, required_rules: &[&str]) -> bool {
-    let is_open = |verdict: &Verdict| matches!(verdict, Verdict::Fail(_) | Verdict::Unknown(_));
     matches!(run.ending, Ending::Completed)
-        && !run.verdicts.iter().any(|(_, verdict)| is_open(verdict))
-        && required_rules.iter().all(|id| matches!(run.verdicts.get(id), Some(Verdict::Pass(1..))))
+        && run.verdicts.iter().all(|(rule, verdict)| match verdict {
+            Verdict::Pass(1..) => true,
+            Verdict::Fail(_) | Verdict::Unknown(_) => false,
+            _ => !required_rules.contains(&rule.id),
+        })
 }
 
 fn name_row(ending: &mut Ending, description: &str) {

@@ -167,8 +167,7 @@ static SUITE: OnceLock<Suite> = OnceLock::new();
 /// The `main` of a test target with `harness = false`. `start` starts a server, at first and after
 /// each crash.
 pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
-    let own_rules = tests.iter().filter_map(|test| test.own_rules.as_ref());
-    if let Some(name) = own_rules.chain([&rules]).find_map(|rules| repeated_name(rules, &tests)) {
+    if let Some(name) = repeated_name(&rules, &tests) {
         eprintln!(
             "error: the name `{name}` is already in use. Give each rule and each test a name of \
              its own"

@@ -42,11 +42,17 @@ pub(crate) fn cases() -> Vec<Case> {
             report: &["missed"],
             ..Case::new(Test::table("tables_03_row_misses_a_rule", "", || rows(|_| async {})))
         },
+        Case::new(
+            Test::new("tables_04_own_rules_share_a_name", "", |_| async {})
+                .rules(vec![peers(), peers()]),
+        ),
         Case {
-            report: &["the name `peers` is already in use"],
+            report: &["missed"],
             ..Case::new(
-                Test::new("tables_04_own_rules_share_a_name", "", |_| async {})
-                    .rules(vec![peers(), peers()]),
+                Test::table("tables_05_row_misses_a_rule_of_the_same_name", "", || {
+                    rows(|_| async {})
+                })
+                .rules(vec![Rule::named("peers", "").check(|_| Ok(1)), peers()]),
             )
         },
     ]
