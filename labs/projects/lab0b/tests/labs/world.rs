@@ -249,7 +249,12 @@ impl World {
     /// Notes that a fault has hit a worker's task, for the report. `how` follows its name.
     pub(crate) fn note_fault(&self, worker: Server, how: &'static str) {
         let state = &mut *self.state.borrow_mut();
-        if let Some(index) = state.calls.iter().rposition(|call| call.worker == worker) {
+        // A worker that has reported its task, or reads the files of the next one, has left it.
+        let last_step = state.steps.iter().rfind(|(server, _)| *server == worker);
+        let has_moved_on = matches!(last_step, Some((_, Step::Reporting | Step::Reading)));
+        if let Some(index) = state.calls.iter().rposition(|call| call.worker == worker)
+            && (state.calls[index].ended.is_none() || !has_moved_on)
+        {
             state.interrupted.insert(index, how);
         }
     }
