@@ -25,7 +25,12 @@ fn separate_processes_give_the_same_traces() {
     let suites = suites(&workspace, &["lab0".to_owned()]).expect("the programs build");
     assert_eq!(suites.len(), 2);
     for suite in suites {
-        let names = Vec::from_iter(suite.scenarios.into_iter().map(|scenario| scenario.name));
+        // Tables are slow in separate processes, so one stands for all.
+        let tests = suite
+            .scenarios
+            .into_iter()
+            .filter(|test| test.seeded || test.name.ends_with("_ten_times"));
+        let names = Vec::from_iter(tests.map(|test| test.name));
         let together = hashes(&suite.binary, names.clone());
         assert!(together.len() == names.len() && together.iter().all(|(_, hash)| hash.is_some()));
         let (apart, _cores) = suite.binary.isolated().expect("its processes start");

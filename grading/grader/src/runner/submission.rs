@@ -33,6 +33,9 @@ use std::time::{Duration, Instant};
 const PYTHON_TIME_FACTOR: u32 = 5;
 /// How long the compiler may spend on rejecting combinations of a submission's files, per program.
 const MAX_SEARCH_TIME: Duration = Duration::from_secs(20 * 60);
+/// How much longer a project may take for one result. A table has hundreds of runs, and a correct
+/// solution may make ten times as many calls as the reference.
+const PROJECT_TIME_FACTOR: u32 = 10;
 
 /// The student files of a submission, and what is known about them before the build.
 #[derive(Clone, Debug, Default)]
@@ -355,7 +358,11 @@ impl Grader {
         let mut search = Search::new(&kit.student_files, &files, held_files, compiler);
 
         let judge = self.artifacts.judge_for(product);
-        let timeout = workshop.limits.idle_timeout;
+        let mut timeout = workshop.limits.idle_timeout;
+        // A course's total limit is checked only between results, so a long wait could overrun it.
+        if matches!(product, Product::Project(_)) && workshop.limits.total_time.is_none() {
+            timeout *= PROJECT_TIME_FACTOR;
+        }
         for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
             let part = &tests[0].part;
             let build = search.build_part(part)?;

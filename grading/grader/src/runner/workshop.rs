@@ -118,7 +118,7 @@ impl CourseLimits {
 }
 
 impl Default for CourseLimits {
-    /// Far more than the reference needs: its slowest run takes a few seconds.
+    /// Far more than the reference needs: outside lab 0, its slowest run takes a few seconds.
     fn default() -> CourseLimits {
         CourseLimits {
             idle_timeout: Duration::from_secs(180),
