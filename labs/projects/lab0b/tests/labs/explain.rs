@@ -54,15 +54,13 @@ pub(crate) fn wrong_output(
             Some(_) => return Some(wrong_value(world, &name, key, value)),
         };
         let problem = format!("{name} has the key {key:?}, {problem}");
-        return Some(with_cause(&problem, misread_file(world, writer)));
+        return Some(with_cause(&problem, wrong_file(world, writer)));
     }
 
     let key = world.job.keys_of(partition).find(|key| !keys.contains(key))?;
     let source = &world.job.groups[key][0];
     let problem = format!("{name} lacks the key {key:?} of {source}");
-    let cause = misread_file(world, writer)
-        .or_else(|| dropped_key(world, writer, key))
-        .or_else(|| unread_file(world, writer, key, source));
+    let cause = missed_pair(world, writer, key, source).or_else(|| dropped_key(world, writer, key));
     Some(with_cause(&problem, cause))
 }
 
@@ -80,7 +78,8 @@ fn wrong_value(world: &World, name: &str, key: &str, value: &str) -> Violation {
         (called_key == key && world.job.reduce(key, values) == value).then_some((call, values))
     });
     let Some((call, values)) = source else {
-        let message = format!("{name} has {value:?} for {key:?}, which `reduce` never returned.");
+        let message =
+            format!("{name} has {value:?} for {key:?}, which `reduce` never returned for it.");
         return Violation::new(message);
     };
 
@@ -96,7 +95,11 @@ fn wrong_value(world: &World, name: &str, key: &str, value: &str) -> Violation {
         times(count(values, source)),
         times(count(expected, source))
     );
-    let cause = misread_file(world, worker).or_else(|| unread_file(world, worker, key, source));
+    let cause = if count(values, source) < count(expected, source) {
+        missed_pair(world, worker, key, source)
+    } else {
+        repeated_read(world, worker, key, source).or_else(|| wrong_file(world, worker))
+    };
     with_cause(&problem, cause).shown_at(call.record, "wrong values")
 }
 
@@ -111,63 +114,96 @@ fn latest_reads(operations: &[Operation], worker: Server) -> Vec<&Operation> {
     own.skip_while(|operation| !is_read(operation)).take_while(is_read).collect()
 }
 
-/// Looks for a file that a worker has missed, or should not have read.
-fn misread_file(world: &World, worker: Server) -> Option<Violation> {
+/// Looks for a file that a worker has read, and that is an output or belongs to two map tasks.
+fn wrong_file(world: &World, worker: Server) -> Option<Violation> {
     let operations = &world.state.borrow().operations;
     let reads = latest_reads(operations, worker);
-    for read in reads.iter().rev() {
-        let file = &read.file;
-        let history: Vec<_> = operations.iter().filter(|other| other.file == *file).collect();
-        let removal = history.iter().rfind(|other| other.access == Access::Remove);
-        let twin = reads.iter().find(|other| {
-            other.file == *file && other.access == Access::Read && other.record != read.record
-        });
-
-        let cause = if read.access == Access::FailedRead {
-            // A worker may wait for a file, or check whether its task is already done.
-            if twin.is_some() || is_output(world, file) {
-                continue;
-            }
-            match removal {
-                Some(Operation { server, record, .. }) => {
-                    let cause = format!("{worker} did not find {file}, which {server} had removed");
-                    Violation::new(cause).shown_at(*record, "removed")
-                }
-                None => Violation::new(format!("{worker} went on although it did not find {file}")),
-            }
-        } else if let Some(twin) = twin {
-            Violation::new(format!("{worker} read {file} twice"))
-                .shown_at(twin.record, "read again")
-        } else if is_output(world, file) {
-            Violation::new(format!("{worker} read the output file {file}"))
-        } else if let Some(cause) = overwritten(&history) {
-            cause
+    reads.iter().rev().filter(|read| read.access == Access::Read).find_map(|read| {
+        let cause = if is_output(world, &read.file) {
+            Violation::new(format!("{worker} read the output file {}", read.file))
         } else {
-            continue;
+            overwritten(operations, &read.file)?
         };
-        return Some(cause.shown_at(read.record, "read"));
+        Some(cause.shown_at(read.record, "read"))
+    })
+}
+
+/// Looks for a file with this pair that a worker has read twice.
+fn repeated_read(world: &World, worker: Server, key: &str, value: &str) -> Option<Violation> {
+    let operations = &world.state.borrow().operations;
+    let mut reads = latest_reads(operations, worker)
+        .into_iter()
+        .filter(|read| read.access == Access::Read && has_pair(world, &read.file, key, value));
+    let second = reads.next()?;
+    let first = reads.find(|read| read.file == second.file)?;
+    let cause = Violation::new(format!("{worker} read {} twice", first.file));
+    Some(cause.shown_at(first.record, "read").shown_at(second.record, "read again"))
+}
+
+/// Explains why a worker has not read this pair. Returns `None` if it has.
+fn missed_pair(world: &World, worker: Server, key: &str, value: &str) -> Option<Violation> {
+    let operations = &world.state.borrow().operations;
+    let holds_pair = |operation: &&Operation| has_pair(world, &operation.file, key, value);
+    let is_own_read = |read: &&Operation| read.server == worker && read.access == Access::Read;
+    if operations.iter().filter(is_own_read).any(|read| holds_pair(&read)) {
+        return None;
     }
-    None
+
+    // A failed read alone proves nothing, because a map task may omit its empty files.
+    let failures = failed_reads(world, operations, worker);
+    if let Some(Operation { file, record, .. }) = failures.iter().copied().find(holds_pair) {
+        let cause = format!("{worker} went on although it did not find {file}");
+        return Some(Violation::new(cause).shown_at(*record, "read"));
+    }
+    if let Some(write) = operations.iter().filter(creates_file).rfind(holds_pair) {
+        let cause = format!("{worker} did not read {}, which has that pair", write.file);
+        return Some(Violation::new(cause).shown_at(write.record, "not read"));
+    }
+
+    let removed = failures.iter().find_map(|read| removed_file(operations, read));
+    removed.or_else(|| wrong_file(world, worker)).or_else(|| {
+        let Operation { file, record, .. } = failures.first()?;
+        let cause = format!("no file has that pair, and {worker} went on without {file}");
+        Some(Violation::new(cause).shown_at(*record, "read"))
+    })
+}
+
+/// Returns the reads of the intermediate files that a worker's latest reduce task never found.
+fn failed_reads<'a>(
+    world: &World,
+    operations: &'a [Operation],
+    worker: Server,
+) -> Vec<&'a Operation> {
+    let reads = latest_reads(operations, worker);
+    let was_found =
+        |file: &str| reads.iter().any(|read| read.file == file && read.access == Access::Read);
+    // A worker may wait for a file, or check whether its task is already done.
+    reads
+        .iter()
+        .rev()
+        .copied()
+        .filter(|read| !was_found(&read.file) && !is_output(world, &read.file))
+        .collect()
+}
+
+/// Looks for the removal of a file that once existed, and that this read did not find.
+fn removed_file(operations: &[Operation], read: &Operation) -> Option<Violation> {
+    let Operation { server: worker, file, .. } = read;
+    let mut history = operations.iter().filter(|other| other.file == *file);
+    history.find(creates_file)?;
+    let removal = history.find(|other| other.access == Access::Remove)?;
+    let cause = format!("{worker} did not find {file}, which {} had removed", removal.server);
+    Some(Violation::new(cause).shown_at(removal.record, "removed").shown_at(read.record, "read"))
 }
 
 fn is_output(world: &World, file: &str) -> bool {
     (0..world.job.shape.partitions).any(|partition| output_name(partition) == file)
 }
 
-/// Looks for a file with this pair, unless the worker has read one.
-fn unread_file(world: &World, worker: Server, key: &str, value: &str) -> Option<Violation> {
+fn has_pair(world: &World, name: &str, key: &str, value: &str) -> bool {
     let state = world.state.borrow();
-    let has_pair = |name: &String| {
-        let Some(file) = state.files.get(name) else { return false };
-        file.borrow().pairs.iter().any(|pair| pair.key == key && pair.value == value)
-    };
-    let mut operations = state.operations.iter().filter(|operation| has_pair(&operation.file));
-    if operations.clone().any(|read| read.server == worker && read.access == Access::Read) {
-        return None;
-    }
-    let Operation { file, record, .. } = operations.rfind(creates_file)?;
-    let cause = format!("{worker} did not read {file}, which has that pair");
-    Some(Violation::new(cause).shown_at(*record, "not read"))
+    let Some(file) = state.files.get(name) else { return false };
+    file.borrow().pairs.iter().any(|pair| pair.key == key && pair.value == value)
 }
 
 fn creates_file(operation: &&Operation) -> bool {
@@ -175,10 +211,11 @@ fn creates_file(operation: &&Operation) -> bool {
 }
 
 /// Looks for two map tasks among the operations that have created one file.
-fn overwritten(history: &[&Operation]) -> Option<Violation> {
-    let mut writes = history
+fn overwritten(operations: &[Operation], file: &str) -> Option<Violation> {
+    let mut writes = operations
         .iter()
-        .filter(|write| creates_file(write) && matches!(write.task, Some(Task::Map(_))));
+        .filter(creates_file)
+        .filter(|write| write.file == file && matches!(write.task, Some(Task::Map(_))));
     let first = writes.next()?;
     let second = writes.find(|write| write.task != first.task)?;
     let cause = format!("{} and {} both wrote {}", first.task?, second.task?, first.file);
