@@ -97,6 +97,17 @@ fn the_solution_passes_each_kind_of_test() {
 }
 
 #[test]
+fn the_limit_on_cpu_time_is_for_one_step_of_a_table() {
+    let solution = Python::with_edits(&[]);
+    let program = PROGRAM.with_variable(COMMAND_VAR, &solution.command());
+    let program = program.with_variable("RAFTLAB_TURN", "300");
+    for test in ["lab2b_26_long_outages", "lab2b_30_level_state"] {
+        let line = run_with(&program, test, 0);
+        assert_eq!(line.verdict, RunVerdict::Pass, "{:?}", line.report);
+    }
+}
+
+#[test]
 fn explorations_work_without_copies() {
     let test = "lab2c_12_all_crashes_in_elections";
     let line = run_edited(&[(", \"can_copy\": True", "")], test);

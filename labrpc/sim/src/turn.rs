@@ -21,9 +21,9 @@ pub fn count_turns(counter: Option<Arc<AtomicU64>>) {
     COUNTER.set(counter);
 }
 
-/// Signals to the monitoring thread that long-running work between two turns is making progress.
+/// Signals to the monitoring thread that long-running work is making progress.
 pub fn report_progress() {
-    // Add two, so that the counter stays even.
+    // Add two, because the lowest bit says whether a turn is running.
     count(2);
 }
 

@@ -167,6 +167,8 @@ pub(crate) struct Cluster {
     pub(crate) trace: Option<Trace>,
     /// An empty buffer for the next step.
     effects: Vec<Effect>,
+    /// The number of steps since the clock last advanced.
+    instant_steps: u64,
 }
 
 impl Cluster {
@@ -189,7 +191,7 @@ impl Cluster {
         }
 
         let config = Rc::new(config.clone());
-        let mut cluster = Cluster { world, config, trace, effects: Vec::new() };
+        let mut cluster = Cluster { world, config, trace, effects: Vec::new(), instant_steps: 0 };
         for me in servers.iter() {
             cluster.boot(me);
         }
@@ -239,7 +241,8 @@ impl Cluster {
     /// Copies a cluster that has no trace.
     pub(crate) fn fork(&self) -> Cluster {
         let world = self.world.clone();
-        Cluster { world, config: self.config.clone(), trace: None, effects: Vec::new() }
+        let config = self.config.clone();
+        Cluster { world, config, trace: None, effects: Vec::new(), instant_steps: 0 }
     }
 
     /// Returns a core of a cluster that has no trace.
@@ -341,7 +344,20 @@ impl Cluster {
         if let Some(trace) = &self.trace {
             trace.wait(now - self.world.now);
         }
+        if now > self.world.now {
+            self.instant_steps = 0;
+        }
         self.world.now = now;
+    }
+
+    /// Restarts the limit on CPU time, which is meant for one step. A core that keeps the clock
+    /// from advancing still runs into it.
+    fn report_progress(&mut self) {
+        const MAX_INSTANT_STEPS: u64 = 1_000_000;
+        self.instant_steps += 1;
+        if self.instant_steps <= MAX_INSTANT_STEPS {
+            labrpc_sim::report_progress();
+        }
     }
 
     /// Returns the earliest timeout and its time. In a tie, a lost call precedes the timers.
@@ -452,6 +468,7 @@ impl Cluster {
         match &mut self.trace {
             Some(trace) => trace.step(me, &input, cause, &mut effects, &check),
             None => {
+                self.report_progress();
                 Rc::make_mut(&mut self.world.cores[position(me)]).step(input, &mut effects);
                 check(&effects);
             }
