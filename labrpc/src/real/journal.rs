@@ -120,7 +120,9 @@ fn complete_frame(
 /// Returns the number of the file's first record, or `None` if the header is invalid.
 fn decode_header(bytes: &[u8]) -> Option<u64> {
     let first = read_u64(bytes, MAGIC.len())?;
-    if first > 0 && bytes.starts_with(&encode_header(first)) { Some(first) } else { None }
+    // Leave room for the numbers of later records.
+    let is_valid = (1..u64::MAX / 2).contains(&first);
+    if is_valid && bytes.starts_with(&encode_header(first)) { Some(first) } else { None }
 }
 
 /// Finds the records in a file, stopping at a torn tail if a crash left one.

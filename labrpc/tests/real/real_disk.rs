@@ -264,9 +264,14 @@ fn an_interrupted_first_start_is_recovered() {
 fn a_foreign_file_is_rejected_and_unchanged() {
     let folder = temp_dir();
     let path = folder.path().join("journal");
-    fs::write(&path, "a diary").expect("the file can be written");
-    expect_open_error(folder.path(), "journal");
-    assert_eq!(fs::read(&path).expect("the file exists"), b"a diary");
+    // The second has a valid checksum, but starts at the largest record number.
+    let contents: [&[u8]; 2] =
+        [b"a diary", b"raftlab1\xff\xff\xff\xff\xff\xff\xff\xff}(\xc0\x99\x987\xc6Q+"];
+    for bytes in contents {
+        fs::write(&path, bytes).expect("the file can be written");
+        expect_open_error(folder.path(), "journal");
+        assert_eq!(fs::read(&path).expect("the file exists"), bytes);
+    }
 }
 
 /// Performs random writes, syncs, drops and crashes. After a crash, any part of the unsynced data
