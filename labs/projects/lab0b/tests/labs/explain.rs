@@ -111,7 +111,13 @@ fn times(count: usize) -> String {
 fn latest_reads(operations: &[Operation], worker: Server) -> Vec<&Operation> {
     let is_read = |read: &&Operation| matches!(read.access, Access::Read | Access::FailedRead);
     let own = operations.iter().rev().filter(|operation| operation.server == worker);
-    own.skip_while(|operation| !is_read(operation)).take_while(is_read).collect()
+    let mut reads: Vec<_> =
+        own.skip_while(|operation| !is_read(operation)).take_while(is_read).collect();
+
+    // After a restart, a worker has to read the same files again.
+    let incarnation = reads.first().map(|read| read.record.inc);
+    reads.retain(|read| Some(read.record.inc) == incarnation);
+    reads
 }
 
 /// Looks for a file that a worker has read, and that is an output or belongs to two map tasks.
