@@ -1,7 +1,7 @@
 //! Both ends of a call. They record each message, and pass the caller's span to the server.
 
 use crate::cancellation::{Cancellation, RunningHandlers};
-use crate::deadline::{CALL_TIMEOUT, REPLY_GRACE, Timeout};
+use crate::deadline::Timeout;
 use crate::{errors, events};
 use labrpc::schema::{Event, Kind, Node, Server, Stamp};
 use labrpc::{
@@ -147,12 +147,10 @@ impl<Request: Serialize, Response: DeserializeOwned + Debug> Stub<Request, Respo
         let recorder = self.caller.host.recorder();
         let wire = self.caller.network.wire_to(self.to, type_name::<Request>(), method);
         let call = wire.call(Packet { from: recorder.node(), stamp: Some(sent), body });
-        let time_limit = match timeout {
-            Timeout::Default if self.caller.uses_tarpc_semantics.get() => {
-                CALL_TIMEOUT + REPLY_GRACE
-            }
-            _ => timeout.duration(),
-        };
+        let mut time_limit = timeout.duration();
+        if self.caller.uses_tarpc_semantics.get() {
+            time_limit += timeout.grace();
+        }
         let reply = match tokio::time::timeout(time_limit, call).await {
             // Over TCP, the server's timer can be noticed before the caller's.
             Ok(Err(RpcError::Server(error))) if error == NoReply::Unwanted.error() => {

@@ -11,9 +11,8 @@ use tarpc::context::Context;
 /// A call fails after this time, unless its context has a deadline of its own.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The extra time in which a reply from a handler's last moment can arrive. Simulated timers do not
-/// drift, so without it, a server's timer of 5 or 10 s could hit that moment in call after call.
-pub(crate) const REPLY_GRACE: Duration = Duration::from_millis(10);
+/// Longer than a round trip on a reliable link.
+const MAX_GRACE: Duration = Duration::from_millis(10);
 
 /// Returns the context that tarpc's generated methods require. Set its `deadline` to change the
 /// time limit, also for the calls to which a handler passes it on.
@@ -45,6 +44,12 @@ impl Timeout {
             Timeout::Default => CALL_TIMEOUT,
             Timeout::Millis(millis) => Duration::from_millis(millis),
         }
+    }
+
+    /// Returns the extra time in which a reply from a handler's last moment can arrive. Simulated
+    /// timers do not drift, so without it, a server's timer could hit that moment in call after call.
+    pub(crate) fn grace(self) -> Duration {
+        MAX_GRACE.min(self.duration() / 100)
     }
 
     /// Returns a context with this time limit, starting now.

@@ -94,16 +94,20 @@ async fn paused_server(cluster: Cluster) {
     expect(&cluster, faults, &["2 sent", "8 received", "8 the caller cancelled"]).await;
 }
 
-/// A reply from the last moment of the default time limit still reaches the caller.
+/// A reply from the last moment of the time limit still reaches the caller.
 async fn last_moment(cluster: Cluster) {
-    cluster.sim.pause(CALLEE);
-    cluster.client(async |node| {
-        node.use_tarpc_semantics();
-        let client = ProbeClient::from(node.connect(CALLEE));
-        client.waits(protocol::context()).await.expect("the reply arrives in time");
-    });
-    sleep(protocol::CALL_TIMEOUT).await;
-    cluster.sim.resume(CALLEE);
+    for limit in [None, Some(ms(2_000))] {
+        cluster.sim.pause(CALLEE);
+        cluster.client(async move |node| {
+            node.use_tarpc_semantics();
+            let client = ProbeClient::from(node.connect(CALLEE));
+            let context = limit.map_or_else(protocol::context, within);
+            client.waits(context).await.expect("the reply arrives in time");
+        });
+        sleep(limit.unwrap_or(protocol::CALL_TIMEOUT)).await;
+        cluster.sim.resume(CALLEE);
+        sleep(ms(100)).await;
+    }
 }
 
 pub(crate) fn cases() -> Vec<Case> {
