@@ -168,7 +168,10 @@ pub(crate) struct Injector {
 impl Injector {
     /// Starts a job with short tasks and few keys, and limits its calls until the run ends.
     pub(crate) fn start(cluster: &Cluster, shape: Shape) -> Injector {
-        let keys = &WORDS[..WORDS.len().min(2 * shape.partitions)];
+        Injector::with_keys(cluster, shape, &WORDS[..WORDS.len().min(2 * shape.partitions)])
+    }
+
+    pub(crate) fn with_keys(cluster: &Cluster, shape: Shape, keys: &[&str]) -> Injector {
         let job = TestJob::new(&cluster.sim, shape, keys, false);
         let world = World::start(cluster, job, SHORT_TASK);
         world.watches_output.set(true);

@@ -10,7 +10,9 @@ use lab0b::COORDINATOR;
 use lab0b::job::Shape;
 use protocol::Server;
 use protocol_sim::Row;
+use std::rc::Rc;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 const FIRST_WORKER: Server = Server(2);
@@ -151,7 +153,26 @@ pub(crate) fn overlaps() -> Vec<Row> {
             }
         }
     }
+    rows.extend([Map, Reduce].map(restart_during_write));
     rows
+}
+
+/// Both workers have an unfinished file, and no second attempt makes up for the loss of one.
+fn restart_during_write(phase: Phase) -> Row {
+    let moment = Moment::Writing(phase);
+    let description = format!(
+        "A worker stalls when it {moment}. The other one restarts in its own next write, and the \
+         stalled worker resumes 1 s later."
+    );
+    row(description, 2, Shape { inputs: 3, partitions: 3 }, async move |injector| {
+        let late = injector.reach(moment).await?;
+        injector.world.note_fault(late, "stalled in");
+        injector.begin(Fault::WorkerStalled, late);
+        injector.inject(Fault::WorkerDown.usual(), injector.reach(moment).await?).await;
+        sleep(SECOND).await;
+        injector.end(Fault::WorkerStalled, late);
+        Some(())
+    })
 }
 
 fn overlap(stall: Moment, meanwhile: Meanwhile, resume: Moment, afterwards: Afterwards) -> Row {
@@ -223,7 +244,47 @@ pub(crate) fn outages() -> Vec<Row> {
         rows.push(outage_while_idle(outage));
     }
     rows.push(prompt_after_outage());
+    rows.extend((1..=8).map(stall_at_disk_operation));
+    rows.push(outage_with_similar_keys());
     rows
+}
+
+/// A handler that is waiting for the disk is dropped there, because its deadline passes.
+fn stall_at_disk_operation(number: u64) -> Row {
+    let outage = Fault::CoordinatorStalled.lasting(15 * SECOND);
+    let description = format!("At write or sync number {number} of its disk, {outage}.");
+    row(description, 1, ONE_TASK_EACH, async move |injector| {
+        let sim = &injector.world.cluster.sim;
+        let recorded = Rc::new(Notify::new());
+        let notifier = recorded.clone();
+        sim.watch(move |_| {
+            notifier.notify_one();
+            false
+        });
+        let operation = async {
+            while sim.crash_points(COORDINATOR.into()) < number {
+                recorded.notified().await;
+            }
+        };
+        tokio::select! {
+            () = operation => injector.inject(outage, FIRST_WORKER).await,
+            () = injector.world.finish() => {}
+        }
+        Some(())
+    })
+}
+
+/// An inexact comparison of keys only shows if they are in the same partition.
+fn outage_with_similar_keys() -> Row {
+    const KEYS: &[&str] = &["ant", "Ant", "ant ", " ant", "ant.", "ants", "änt", "1", "01"];
+    let outage = Fault::WorkerDown.usual();
+    let description = format!("One partition has keys that look alike. At the start, {outage}.");
+    let story = async move |cluster| {
+        let injector = Injector::with_keys(&cluster, Shape { inputs: 6, partitions: 1 }, KEYS);
+        injector.inject(outage, FIRST_WORKER).await;
+        injector.finish().await;
+    };
+    Row::new(description, story).servers(2)
 }
 
 fn outage_at_start(outage: Outage) -> Row {
