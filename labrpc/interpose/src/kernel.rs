@@ -8,6 +8,12 @@ const EPOCH_SECONDS: u64 = 1_767_225_600;
 /// What the monotonic clocks show at virtual time 0: one day since the machine booted.
 const UPTIME_SECONDS: u64 = 86_400;
 
+/// Reports an error as most C functions do.
+pub(crate) fn fail_with(error: c_int) -> c_int {
+    errno::set_errno(errno::Errno(error));
+    -1
+}
+
 /// Returns what this thread's wall clock shows at virtual time 0. The limit keeps it in a `time_t`.
 fn epoch() -> u64 {
     EPOCH_SECONDS.saturating_add_signed(STATE.with(|state| state.clock_offset.get())).min(1 << 62)

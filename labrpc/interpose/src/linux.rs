@@ -5,7 +5,9 @@
 // variadic there, which a definition cannot be with the oldest supported compiler.
 #![allow(unknown_lints, invalid_runtime_symbol_definitions, suspicious_runtime_symbol_definitions)]
 
-use crate::kernel::{FATAL_SIGNALS, forbids_blocking, futex_deadline, on_stop, virtual_time};
+use crate::kernel::{
+    FATAL_SIGNALS, fail_with, forbids_blocking, futex_deadline, on_stop, virtual_time,
+};
 use crate::state::{Misuse, STATE, Stuck, draw, note_misuse, park_forever, with_blocking_allowed};
 use libc::{
     c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec,
@@ -109,13 +111,6 @@ unsafe extern "C" fn nanosleep(time: *const timespec, remaining: *mut timespec) 
     if error == 0 { 0 } else { fail_with(error) }
 }
 
-/// Reports an error as most C functions do.
-fn fail_with(error: c_int) -> c_int {
-    // SAFETY: this is the thread's own `errno`.
-    unsafe { *libc::__errno_location() = error };
-    -1
-}
-
 type StartRoutine = extern "C" fn(*mut c_void) -> *mut c_void;
 
 #[unsafe(no_mangle)]
@@ -194,8 +189,7 @@ unsafe extern "C" fn syscall(
         // SAFETY: the caller provides the futex word, and `limit` is a local variable.
         let result =
             unsafe { real(number, arg1, relative_wait, arg3, &raw const limit as c_long, 0, 0) };
-        // SAFETY: this is the thread's own `errno`.
-        if result == 0 || unsafe { *libc::__errno_location() } != libc::ETIMEDOUT {
+        if result == 0 || errno::errno().0 != libc::ETIMEDOUT {
             return result;
         }
         // The thread is stuck, unless it waits for standard output, whose reader may be slow.
