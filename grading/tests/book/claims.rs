@@ -19,6 +19,9 @@ const PROOFS: &str = "
 1603: The coordinator counts reports
 1604: A report does not say which phase
 1622: Two attempts of a task share
+1697: Map and reduce tasks disagree
+1635: Temporary files are named after a counter
+1636: A worker gives up after many
 11: A candidate sets no election timer
 68: A server votes only if the candidate's log
 06: The vote from the previous term

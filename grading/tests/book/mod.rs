@@ -28,6 +28,17 @@ const INSTRUCTOR_ONLY: [&str; 8] = [
     "instructors/",
 ];
 
+/// Returns the names in a source file, including those that tarpc generates for its services.
+fn names_in(text: &str) -> Vec<String> {
+    let mut names: Vec<String> = page::identifiers(text).map(str::to_owned).collect();
+    for item in text.split("#[tarpc::service]").skip(1) {
+        if let Some(service) = page::identifiers(item).skip_while(|word| *word != "trait").nth(1) {
+            names.extend(["Request", "Response", "Stub"].map(|kind| format!("{service}{kind}")));
+        }
+    }
+    names
+}
+
 /// Fails if there are any problems, and lists all of them.
 fn assert_no_problems(problems: &[String]) {
     assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
@@ -98,7 +109,7 @@ impl Names {
         // The names of a trace's fields are derived from those in the sources.
         let words = texts
             .chain([tracecheck::reference::json_schema().to_string()])
-            .flat_map(|text| page::identifiers(&text).map(str::to_owned).collect::<Vec<_>>())
+            .flat_map(|text| names_in(&text))
             .collect();
         let manifests = files.iter().filter(|(path, _)| path.ends_with("Cargo.toml"));
         let parse_package_name =

@@ -77,7 +77,8 @@ impl Caller {
 /// The caller's end of a connection. After an error, the server may or may not have handled the
 /// request.
 ///
-/// The client of a service `Bank` has the type `BankClient<Stub<BankRequest, BankResponse>>`.
+/// The client of a service `MyService` has the type
+/// `MyServiceClient<Stub<MyServiceRequest, MyServiceResponse>>`.
 pub struct Stub<Request, Response> {
     caller: Caller,
     to: Node,
