@@ -5,9 +5,7 @@
 // variadic there, which a definition cannot be with the oldest supported compiler.
 #![allow(unknown_lints, invalid_runtime_symbol_definitions, suspicious_runtime_symbol_definitions)]
 
-use crate::kernel::{
-    FATAL_SIGNALS, fail_with, forbids_blocking, futex_deadline, on_stop, virtual_time,
-};
+use crate::kernel::{FATAL_SIGNALS, forbids_blocking, futex_deadline, on_stop, virtual_time};
 use crate::state::{Misuse, STATE, Stuck, draw, note_misuse, park_forever, with_blocking_allowed};
 use libc::{
     c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec,
@@ -108,7 +106,7 @@ unsafe extern "C" fn clock_nanosleep(
 unsafe extern "C" fn nanosleep(time: *const timespec, remaining: *mut timespec) -> c_int {
     // SAFETY: guaranteed by the caller.
     let error = unsafe { clock_nanosleep(libc::CLOCK_REALTIME, 0, time, remaining) };
-    if error == 0 { 0 } else { fail_with(error) }
+    if error == 0 { 0 } else { crate::kernel::fail_with(error) }
 }
 
 type StartRoutine = extern "C" fn(*mut c_void) -> *mut c_void;
@@ -174,7 +172,7 @@ unsafe extern "C" fn syscall(
         STATE.with(|state| {
             state.now.set(state.now.get().max(futex_deadline(arg2 as c_int, time, state.now.get())))
         });
-        return fail_with(libc::ETIMEDOUT).into();
+        return crate::kernel::fail_with(libc::ETIMEDOUT).into();
     }
 
     // Without a timeout, wait in real time up to the limit, because another run's thread may hold
