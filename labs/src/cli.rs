@@ -450,6 +450,9 @@ pub struct UpgradeArguments {
     /// Replace your files for this part with the released solution; can be repeated.
     #[arg(long, value_name = "PART")]
     pub take: Vec<String>,
+    /// Allow a change between Rust and Python, or to or from a prebuilt starter.
+    #[arg(long)]
+    pub switch: bool,
 }
 
 /// Arguments of `add-tests`.

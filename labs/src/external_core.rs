@@ -6,6 +6,7 @@ use crate::error::CliError;
 use crate::targets::{RESULTS_DIR_VAR, Workspace};
 use clap::{Arg, ArgMatches};
 use scenario::external::{self, COMMAND_VAR, OPTION_VAR};
+use std::ffi::OsString;
 use std::process::{Command, ExitCode};
 
 const OPTION: &str = "core";
@@ -36,17 +37,27 @@ pub fn restart_if_requested(matches: &ArgMatches) -> Option<Result<ExitCode, Cli
     if std::env::var_os(OPTION_VAR).is_some() && external::command() == Some(core) {
         return None;
     }
+    if core.trim().is_empty() {
+        return Some(Err(CliError::usage("--core needs a command, but it is blank")));
+    }
     Some(restart(core))
 }
 
 fn restart(core: &str) -> Result<ExitCode, CliError> {
-    let start_error = |error| CliError::failed(format!("cannot start `cargo labs` again: {error}"));
-    let mut command = Command::new(std::env::current_exe().map_err(start_error)?);
-    command.args(std::env::args_os().skip(1)).env(COMMAND_VAR, core).env(OPTION_VAR, "1");
+    let mut variables = vec![(COMMAND_VAR, core.into()), (OPTION_VAR, "1".into())];
     // Save the results separately, so that `progress` still shows those of the starter's core.
     if std::env::var_os(RESULTS_DIR_VAR).is_none() {
-        command.env(RESULTS_DIR_VAR, Workspace::current()?.results_directory().join("core"));
+        let results = Workspace::current()?.results_directory().join("core");
+        variables.push((RESULTS_DIR_VAR, results.into()));
     }
+    restart_with(&variables)
+}
+
+/// Runs this command again with these additional environment variables.
+pub(crate) fn restart_with(variables: &[(&str, OsString)]) -> Result<ExitCode, CliError> {
+    let start_error = |error| CliError::failed(format!("cannot start `cargo labs` again: {error}"));
+    let mut command = Command::new(std::env::current_exe().map_err(start_error)?);
+    command.args(std::env::args_os().skip(1)).envs(variables.iter().cloned());
 
     #[cfg(unix)]
     return Err(start_error(std::os::unix::process::CommandExt::exec(&mut command)));

@@ -4,6 +4,7 @@
 
 use crate::git::{Git, in_checkout};
 use anyhow::{Context, bail};
+use raftlab_cargo::Layout;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -57,8 +58,9 @@ pub(crate) fn not_ignored(root: &Path) -> anyhow::Result<Option<Vec<String>>> {
         Git::at(root).paths(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
     let paths = paths.with_context(|| format!("cannot list the files of {}", root.display()))?;
 
-    // Every workspace has a manifest. If git does not list it, git ignores the whole directory.
-    let has_manifest = paths.iter().any(|path| path == "Cargo.toml");
+    // Every tree has one of these files. If git lists neither, it ignores the whole directory.
+    let has_manifest =
+        paths.iter().any(|path| path == "Cargo.toml" || path == Layout::REQUIREMENTS);
     if has_manifest { Ok(Some(paths)) } else { Ok(None) }
 }
 

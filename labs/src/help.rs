@@ -6,6 +6,7 @@ use crate::cli::Cli;
 use crate::external_core;
 use crate::layout::{WIDTH, paragraph};
 use clap::{ArgMatches, Command, CommandFactory, FromArgMatches};
+use raftlab_cargo::Layout;
 
 /// The groups and their commands.
 const GROUPS: [(&str, &[&str]); 7] = [
@@ -18,28 +19,40 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("For instructors", &["starter", "soak"]),
 ];
 
+/// The commands that a prebuilt starter lacks.
+pub(crate) const NEED_RUST: [&str; 6] =
+    ["quiz", "hunt", "new", "chaos", "starter", "check-starter"];
+
 /// The template of the help text. The groups come after the usage line.
 const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}{after-help}\n\nOptions:\n{options}";
 
 /// Parses the command line. Exits the process on a usage error or a request for help.
-pub fn parse() -> (Cli, ArgMatches) {
-    let matches = command().get_matches();
+pub fn parse(command: Command) -> (Cli, ArgMatches) {
+    let matches = command.get_matches();
     (Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()), matches)
 }
 
 /// Returns the command-line definition with grouped help.
 pub fn command() -> Command {
+    command_for(Layout::Source)
+}
+
+/// Like [`command`], with help that lists only what works in this layout.
+pub fn command_for(layout: Layout) -> Command {
     let command = external_core::add_option(Cli::command()).max_term_width(WIDTH);
-    let groups = groups(&command);
+    let groups = groups(&command, layout);
     command.help_template(TEMPLATE).after_help(groups)
 }
 
-fn groups(command: &Command) -> String {
+fn groups(command: &Command, layout: Layout) -> String {
     let mut out = String::new();
     let has_store = raftlab_cargo::has_store(raftlab_cargo::workspace_root());
     for (title, names) in GROUPS {
+        let mut names = names.to_vec();
+        names.retain(|name| layout == Layout::Source || !NEED_RUST.contains(name));
         // `chaos` runs the production store, which some starters omit.
-        if names == ["chaos"] && !has_store {
+        names.retain(|name| has_store || *name != "chaos");
+        if names.is_empty() {
             continue;
         }
         if !out.is_empty() {

@@ -8,13 +8,11 @@
 //! none.
 
 use crate::error::CliError;
+use raftlab_cargo::Layout;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::io::ErrorKind;
 use std::path::Path;
-
-/// The hints folder, relative to the workspace root.
-pub const FOLDER: &str = "labs/hints";
 
 /// The hints for one part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -75,7 +73,7 @@ pub fn read_rule_hints(root: &Path) -> Result<Vec<RuleHint>, CliError> {
 }
 
 fn read<T: DeserializeOwned>(root: &Path, name: &str) -> Result<Option<T>, CliError> {
-    let path = format!("{FOLDER}/{name}.toml");
+    let path = format!("{}/{name}.toml", Layout::of(root).hints_dir());
     let text = match tracecheck::text::read(root.join(&path)) {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

@@ -79,6 +79,10 @@ fn no_code_guesses_where_cargo_puts_files() {
         for pattern in compiled_in.iter().chain(&layout).filter(|pattern| text.contains(*pattern)) {
             problems.push(format!("{name}: `{pattern}`; use raftlab_cargo"));
         }
+        // Unlike Cargo, pip guarantees that a wheel's programs are in one folder.
+        if name == "tracecheck/cargo/src/layout.rs" {
+            continue;
+        }
         for rest in text.split(concat!("current_", "exe()")).skip(1) {
             let statements: String = rest.split(';').take(2).collect();
             if ["parent", "ancestors", "with_file_name"]

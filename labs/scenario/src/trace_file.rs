@@ -8,6 +8,7 @@ use crate::judge::Failure;
 use crate::line::CauseKind;
 use crate::scenario::Run;
 use labrpc::JsonLines;
+use raftlab_cargo::Layout;
 use std::fs::File;
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
@@ -51,7 +52,7 @@ pub(crate) fn display(path: &Path) -> String {
         .find(|ancestor| ancestor.file_name().is_some_and(|name| name == "target"))
         .and_then(Path::parent);
     let relative_path = workspace
-        .filter(|root| root.join("Cargo.toml").is_file())
+        .filter(|root| root.join("Cargo.toml").is_file() || Layout::of(root) == Layout::Prebuilt)
         .and_then(|root| path.strip_prefix(root).ok());
     relative_path.unwrap_or(path).display().to_string()
 }

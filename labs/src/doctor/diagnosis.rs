@@ -21,20 +21,10 @@ const COLUMNS: u16 = 80;
 
 /// Returns a line for each fact, in the order in which problems should be fixed.
 pub fn diagnose(facts: &Facts) -> Vec<Line> {
-    let mut lines = vec![
-        check_rust(facts),
-        check_location(&facts.location),
-        check_cores(facts.cores),
-        check_memory(facts),
-        check_disk(facts),
-    ];
-    if let Some(limits) = facts.os.and_then(scenario::platform_limits) {
-        lines.insert(0, Line::warn("system", limits.missing, limits.remedy));
-    }
-    if let Some(version) = &facts.python {
-        lines.push(check_python(version.as_ref()));
-    }
-    lines.extend(check_build_settings(facts));
+    let mut lines = match &facts.wheel {
+        Some(version) => check_prebuilt(facts, version),
+        None => check_source(facts),
+    };
 
     // The student's code gets lines only if it has problems.
     for finding in &facts.held_for_review {
@@ -53,6 +43,40 @@ pub fn diagnose(facts: &Facts) -> Vec<Line> {
         check_terminal(facts),
         check_guarantee(&facts.guarantee),
     ]);
+    lines
+}
+
+/// Checks what a tree needs to build its programs.
+fn check_source(facts: &Facts) -> Vec<Line> {
+    let mut lines = vec![
+        check_rust(facts),
+        check_location(&facts.location),
+        check_cores(facts.cores),
+        check_memory(facts),
+        check_disk(facts),
+    ];
+    if let Some(limits) = facts.os.and_then(scenario::platform_limits) {
+        lines.insert(0, Line::warn("system", limits.missing, limits.remedy));
+    }
+    if let Some(version) = &facts.python {
+        let remedy = "install Python 3.10 or later. If it is not called python3, change \
+                      RAFTLAB_CORE in .cargo/config.toml.";
+        lines.push(check_python(version.as_ref(), remedy));
+    }
+    lines.extend(check_build_settings(facts));
+    lines
+}
+
+/// Checks what a prebuilt starter needs. `labs` has already rejected any other wheel.
+fn check_prebuilt(facts: &Facts, wheel: &str) -> Vec<Line> {
+    let mut lines = vec![
+        Line::ok("programs", format!("Version {wheel} matches this starter.")),
+        check_location(&facts.location),
+    ];
+    if let Some(version) = &facts.python {
+        let remedy = "create the virtual environment again, with Python 3.10 or later.";
+        lines.push(check_python(version.as_ref(), remedy));
+    }
     lines
 }
 
@@ -213,7 +237,7 @@ fn check_build_settings(facts: &Facts) -> Vec<Line> {
     lines
 }
 
-fn check_python(python: Option<&Result<String, CliError>>) -> Line {
+fn check_python(python: Option<&Result<String, CliError>>, remedy: &str) -> Line {
     let problem = match python {
         Some(Ok(version)) if parse_version(version) >= Some(MIN_PYTHON_VERSION) => {
             return Line::ok("python", format!("{version}."));
@@ -222,8 +246,6 @@ fn check_python(python: Option<&Result<String, CliError>>) -> Line {
         Some(Err(error)) => error.message.clone(),
         None => "Python is not in the PATH.".to_owned(),
     };
-    let remedy = "install Python 3.10 or later. If it is not called python3, change RAFTLAB_CORE \
-                  in .cargo/config.toml.";
     Line::fail("python", problem, remedy)
 }
 

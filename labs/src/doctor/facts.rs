@@ -24,6 +24,8 @@ type ToolVersion = Option<Result<String, CliError>>;
 pub struct Facts {
     /// The operating system, named as in [`std::env::consts::OS`].
     pub os: Option<&'static str>,
+    /// The version of the wheel, in a prebuilt starter. Such a starter builds nothing.
+    pub wheel: Option<String>,
     /// The output of `rustc --version`.
     pub rustc: ToolVersion,
     /// The output of `cargo --version`.
@@ -114,6 +116,7 @@ impl Facts {
         let starter = root.and_then(|root| StarterTree::read(root).ok());
         Facts {
             os: Some(std::env::consts::OS),
+            wheel: root.and_then(crate::requirements::version),
             rustc: tool_version("RUSTC", "rustc"),
             cargo: tool_version("CARGO", "cargo"),
             min_rust_version: root.and_then(min_rust_version),

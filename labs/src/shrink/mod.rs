@@ -56,6 +56,9 @@ pub(crate) fn suites(
 
 /// Returns the fingerprint of the kit in this workspace; `None` if its files cannot be read.
 pub(crate) fn kit_fingerprint(workspace: &Workspace) -> Option<String> {
+    if workspace.is_prebuilt() {
+        return crate::requirements::version(&workspace.root);
+    }
     crate::kit_files::read(&workspace.root).ok().and_then(|files| fingerprint::kit(&files).ok())
 }
 

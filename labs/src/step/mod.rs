@@ -23,6 +23,7 @@ use crate::progress::Course;
 use crate::targets::{Binary, Workspace};
 use crate::watch::{Sources, build};
 use http::{HttpServer, Request, Response};
+use raftlab_cargo::Layout;
 use scenario::line::Line;
 use serde::Deserialize;
 use serde_json::json;
@@ -102,7 +103,10 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
             program
         }
     };
-    let configurations = configurations(arguments.servers);
+    let mut configurations = configurations(arguments.servers);
+    if workspace.is_prebuilt() {
+        configurations.retain(|other| [ELECTIONS, LOGS, DISKS].contains(&other.name));
+    }
     let script = match &arguments.what {
         None => {
             let name = default_configuration(&workspace);
@@ -305,13 +309,14 @@ pub fn convert_run(
 pub fn script_path(test: &str, root: &Path) -> Option<PathBuf> {
     // A file is named after its test, without the part and the number at the start.
     let name = test.splitn(3, '_').last().unwrap_or_default();
-    let file = root.join("raft/tests/labs/scripts").join(name).with_extension("script");
-    if file.is_file() { Some(file) } else { None }
+    let file = root.join(Layout::of(root).scripts_dir()).join(name).with_extension("script");
+    let secret = root.join(Layout::SECRET_TESTS_DIR).join(test).with_extension("script");
+    [secret, file].into_iter().find(|path| path.is_file())
 }
 
 /// Reads a script from a file or from a demo.
 fn read(name: &str, root: &Path) -> Result<Script, CliError> {
-    let demo = root.join("labs/demos").join(format!("{name}.script"));
+    let demo = root.join(Layout::of(root).demos_dir()).join(format!("{name}.script"));
     let file = if !Path::new(name).exists() && demo.is_file() { &demo } else { Path::new(name) };
     let text = tracecheck::text::read(file).map_err(|error| {
         CliError::usage(format!(

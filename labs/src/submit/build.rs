@@ -1,7 +1,8 @@
 //! Builds the graded files with the original kit.
 //!
 //! Usually that is the student's own tree, whose build is reused. Otherwise a copy is built, which
-//! shares the unchanged packages with it.
+//! shares the unchanged packages with it. Python can load any file at run time, so it always runs
+//! in a copy that has no others.
 
 use super::starter_tree::StarterTree;
 use crate::cargo;
@@ -10,10 +11,13 @@ use crate::files::{self, Files};
 use crate::graded::compile::{self, Build};
 use crate::graded::search::Search;
 use crate::graded::{self, lints, source_text};
+use crate::python;
 use crate::run::{self, Suite};
 use crate::sharing::{self, ModifiedPackages};
-use crate::targets::{self, Workspace};
-use raftlab_cargo::Failure;
+use crate::student_files::{PYTHON_DIR, Part};
+use crate::targets::{self, Binary, Workspace};
+use raftlab_cargo::{Failure, Layout};
+use scenario::external::COMMAND_VAR;
 use std::collections::BTreeMap;
 use std::process::{Command, Output, Stdio};
 
@@ -85,10 +89,14 @@ fn build(
         sources.insert(path.clone(), text);
     }
 
-    let (command, output) = compile(workspace, tree, sources, parts)?;
+    if workspace.is_prebuilt() {
+        return with_graded_core(workspace.build(parts)?, tree, sources, parts).map(Build::Built);
+    }
+    let (command, output) = compile(workspace, tree, sources.clone(), parts)?;
     let messages = String::from_utf8_lossy(&output.stdout);
     if output.status.success() {
-        return Ok(Build::Built(run::list_suites(workspace.binaries(&messages))?));
+        let programs = workspace.binaries(&messages);
+        return with_graded_core(programs, tree, sources, parts).map(Build::Built);
     }
 
     let errors = compile::errors(&messages);
@@ -102,6 +110,33 @@ fn build(
         return Err(no_stub_error(&without_stub.join(" or "), &first.full));
     }
     Ok(Build::Rejected(errors))
+}
+
+/// Makes the programs test the core in `sources`, whichever one the student's settings name.
+fn with_graded_core(
+    mut programs: Vec<Binary>,
+    tree: &StarterTree,
+    mut sources: Files,
+    parts: &[String],
+) -> Result<Vec<Suite>, CliError> {
+    if !parts.iter().any(|lab| tree.list.part(lab).is_some_and(Part::is_python)) {
+        for program in &mut programs {
+            *program = program.with_variable(COMMAND_VAR, "");
+        }
+        return run::list_suites(programs);
+    }
+
+    let copy = sharing::copy_directory(&tree.root, "submit-python")?;
+    sources.retain(|path, _| path.starts_with(PYTHON_DIR));
+    sources.insert(Layout::of(&tree.root).root_marker().to_owned(), Vec::new());
+    files::mirror(&sources, &copy)?;
+    for program in &mut programs {
+        *program = program
+            .in_directory(copy.join("raft"))
+            .with_variable(COMMAND_VAR, &python::graded_command())
+            .with_variable("PYTHONPATH", "");
+    }
+    run::list_suites(programs)
 }
 
 fn no_stub_error(path: &str, problem: &str) -> CliError {
@@ -152,6 +187,7 @@ fn prepare(
         }
     }
     differing.extend(tree.added.iter().cloned());
+    differing.retain(|path| !path.starts_with(PYTHON_DIR));
     if differing.is_empty() {
         return cargo_test(workspace, parts, &[]);
     }

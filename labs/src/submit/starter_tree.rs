@@ -179,8 +179,8 @@ pub(crate) fn find_in_history(
     Ok(None)
 }
 
-/// Returns the Rust files that could be compiled into the crates of these graded files, but that
-/// the starter did not contain.
+/// Returns the Rust and Python modules that these graded files could use, but that the
+/// starter did not contain.
 fn added_sources(root: &Path, graded: &BTreeSet<&String>, record: &KitRecord) -> Vec<String> {
     let split_paths = graded.iter().filter_map(|path| path.split_once("/src/"));
     let crates: BTreeSet<&str> = split_paths.map(|(folder, _)| folder).collect();
@@ -193,7 +193,14 @@ fn added_sources(root: &Path, graded: &BTreeSet<&String>, record: &KitRecord) ->
             added.push(build_script);
         }
     }
-    added.retain(|path| path.ends_with(".rs") && !record.files.contains_key(path));
+    let is_python_module = |path: &str| {
+        path.starts_with(student_files::PYTHON_DIR)
+            && path.ends_with(".py")
+            && !path.contains("/test_")
+    };
+    added.retain(|path| {
+        (path.ends_with(".rs") || is_python_module(path)) && !record.files.contains_key(path)
+    });
     added.sort();
     added
 }

@@ -177,6 +177,11 @@ impl Binary {
         binary
     }
 
+    /// Returns a copy that takes `directory` for its package, and reads that workspace's files.
+    pub(crate) fn in_directory(&self, directory: PathBuf) -> Binary {
+        Binary { directory, ..self.clone() }
+    }
+
     /// Returns a copy that writes traces and results to `folder`. In the grader's sandbox, that is
     /// the only writable directory.
     #[must_use]

@@ -13,6 +13,7 @@ pub use isolated::Cores;
 
 use crate::cargo;
 use crate::error::CliError;
+use raftlab_cargo::Layout;
 use scenario::{external, last_program, packages_with_part};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -37,7 +38,7 @@ const OPTIMIZED_PROFILE: [&str; 6] = [
     "debug-assertions=true",
 ];
 
-/// A cargo workspace.
+/// A cargo workspace, or a prebuilt starter.
 #[derive(Debug)]
 pub struct Workspace {
     /// Its root directory.
@@ -52,6 +53,12 @@ impl Workspace {
     /// # Errors
     /// Returns an error if there is none, or if cargo cannot read it.
     pub fn current() -> Result<Workspace, CliError> {
+        let current_dir = std::env::current_dir().unwrap_or_default();
+        let root = raftlab_cargo::workspace_of(&current_dir);
+        if Layout::of(root) == Layout::Prebuilt {
+            return Ok(Workspace { root: root.to_owned(), target_directory: None });
+        }
+
         let mut command = cargo::command();
         command.args(["locate-project", "--workspace", "--message-format", "plain"]);
         let output = command.output().map_err(cargo::spawn_error)?;
@@ -69,6 +76,11 @@ impl Workspace {
             ));
         }
         Err(cargo::unreadable_error(&output.stderr))
+    }
+
+    /// Returns whether its programs are installed, so that nothing is built.
+    pub(crate) fn is_prebuilt(&self) -> bool {
+        Layout::of(&self.root) == Layout::Prebuilt
     }
 
     /// Returns a cargo command that runs in this workspace.
@@ -155,6 +167,12 @@ impl Workspace {
     }
 
     fn build_with(&self, tests: &[String], arguments: &[String]) -> Result<Vec<Binary>, CliError> {
+        if self.is_prebuilt() {
+            let path = raftlab_cargo::program(Layout::TEST_PROGRAM).map_err(CliError::failed)?;
+            let program = Binary::at(path, self.root.join("raft"));
+            return Ok(vec![program.with_results(&self.results_directory())]);
+        }
+
         let mut command = self.build_command_for_tests(tests)?;
         let output = command
             .args(arguments)
@@ -195,6 +213,9 @@ impl Workspace {
     /// Returns the test programs that were last built or run. Never builds anything, so they may be
     /// out of date.
     pub(crate) fn last_binaries(&self) -> Vec<Binary> {
+        if self.is_prebuilt() {
+            return self.build(&[]).unwrap_or_default();
+        }
         let programs = last_program::load_all(&self.results_directory(), &self.root);
         programs.into_iter().map(|last| Binary::at(last.path, last.package)).collect()
     }

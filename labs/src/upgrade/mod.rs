@@ -3,6 +3,7 @@
 //! No work is lost. Everything that is replaced is in the previous commit, and uncommitted changes
 //! are never replaced. If the commit fails, all files are restored.
 
+mod kind;
 pub mod kit_record;
 pub mod plan;
 mod text;
@@ -11,10 +12,13 @@ use crate::cli::UpgradeArguments;
 use crate::error::CliError;
 use crate::files::{self, Files};
 use crate::git::Git;
+use crate::requirements;
 use crate::targets::Workspace;
 use anyhow::{Context, anyhow, bail};
+use kind::Kind;
 use kit_record::KitRecord;
 use plan::{Plan, Starter};
+use raftlab_cargo::Layout;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -39,6 +43,9 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     let new = Starter::from_files(new_files)
         .map_err(|error| CliError::usage(format!("{} {error:#}", arguments.starter)))?;
     let current = read_tree(&root, &record, &new.files).map_err(|error| {
+        if Layout::of(&root) == Layout::Prebuilt {
+            return CliError::usage(format!("this tree {error:#}"));
+        }
         CliError::usage(format!(
             "this tree {error:#}. The new starter may have a newer upgrade command. To use it, run \
              this from the current directory: cargo run --manifest-path {}/Cargo.toml --package \
@@ -46,6 +53,17 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
             arguments.starter
         ))
     })?;
+
+    let old_kind = Kind::of(&current.files, &current.list);
+    let new_kind = Kind::of(&new.files, &new.list);
+    let needs_same_tools = old_kind == new_kind || (old_kind.is_rust() && new_kind.is_rust());
+    if !needs_same_tools && !arguments.switch {
+        return Err(CliError::usage(format!(
+            "nothing was changed: this tree is {old_kind}, but {} is {new_kind}. Ask your \
+             instructor for the matching starter, or add --switch to change to this one",
+            arguments.starter
+        )));
+    }
 
     let plan = plan::plan(&current, &new, &arguments.take).map_err(CliError::usage)?;
     if plan.changes.is_empty() {
@@ -60,6 +78,11 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     commit(&root, &git, &current.files, &plan)?;
     let after = git.run(&["rev-parse", "--short", "HEAD"])?;
     print!("{}", text::describe_upgrade(&plan, &new.list, &before, &after));
+    if old_kind != new_kind {
+        print!("\n{}", text::describe_switch(old_kind, new_kind));
+    } else if plan.changes.contains_key(Layout::REQUIREMENTS) {
+        println!("\nNow install the new programs:\n  {}", requirements::install_command(&root));
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -1,5 +1,6 @@
 //! The messages that an upgrade prints.
 
+use super::kind::Kind;
 use super::plan::Plan;
 use crate::layout::WIDTH;
 use crate::student_files::StudentFiles;
@@ -45,6 +46,19 @@ pub(super) fn describe_upgrade(
     }
     blocks.extend(notes(plan));
     blocks.join("\n")
+}
+
+/// Describes a change to another kind of starter.
+pub(super) fn describe_switch(old: Kind, new: Kind) -> String {
+    let mut text = format!("This tree was {old}, and is now {new}. README.md has its first steps.");
+    if let Some(file) = old.core_file()
+        && new.core_file() != Some(file)
+    {
+        text += &format!(
+            " The tests no longer run {file}. Delete it, or the grader may still grade that file."
+        );
+    }
+    paragraph(&text)
 }
 
 /// Describes an upgrade that changed nothing.

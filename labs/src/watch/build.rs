@@ -24,6 +24,10 @@ pub(crate) fn build(
     tests: &[String],
     on_status: impl Fn(&str),
 ) -> Result<Build, CliError> {
+    if workspace.is_prebuilt() {
+        return workspace.build(tests).map(Build::Succeeded);
+    }
+
     let mut command = workspace.cargo();
     command.args(["test", "--no-run", "--test", "labs", "--message-format=json", "--color=never"]);
     command.args(select_packages(workspace.packages(tests)?.iter().map(String::as_str)));

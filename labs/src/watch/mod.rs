@@ -62,7 +62,9 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
         "Watching {}. The tests run again on every save. Press Ctrl-C to stop.",
         filters.join(" and ")
     );
-    println!("The first build may take a minute or two.");
+    if !workspace.is_prebuilt() {
+        println!("The first build may take a minute or two.");
+    }
 
     let sources = Sources::scan(&workspace.root);
     let results = previous_results(&course);
@@ -102,7 +104,9 @@ fn previous_results(course: &Course) -> TestResults {
 impl Watch {
     /// Builds and runs the tests once. Returns false if a save interrupted them.
     fn build_and_run(&mut self) -> Result<bool, CliError> {
-        eprintln!("Building the tests.");
+        if !self.workspace.is_prebuilt() {
+            eprintln!("Building the tests.");
+        }
         let show_status = |status: &str| eprintln!("  {status}");
         let programs = match build::build(&self.workspace, &self.filters, show_status)? {
             Build::Succeeded(programs) => programs,

@@ -15,7 +15,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// writes it.
 const EXTENSIONS: [&str; 4] = ["rs", "py", "toml", "script"];
 /// Folders that contain no sources of this workspace.
-const IGNORED_DIRS: [&str; 3] = ["target", "vendor", "node_modules"];
+const IGNORED_DIRS: [&str; 4] = ["target", "vendor", "node_modules", "site-packages"];
 
 /// The metadata that shows whether a file has changed.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 use clap::ValueEnum;
 use labs::files::Files;
 use labs::student_files::Part;
+use raftlab_cargo::Layout;
 
 /// How much AGENTS.md permits coding assistants to do. Each level includes the previous ones.
 /// Nothing enforces it.
@@ -31,6 +32,8 @@ impl Assistants {
 
 /// The first page for students.
 const FIRST_CHAPTER: &str = "labs/book/src/start.md";
+/// The workflow that tests each push.
+pub(crate) const WORKFLOW: &str = ".github/workflows/labs.yml";
 
 /// Path and content of each file.
 const SETTINGS: [(&str, &str); 6] = [
@@ -39,7 +42,7 @@ const SETTINGS: [(&str, &str); 6] = [
     (".vscode/settings.json", include_str!("added/settings.json")),
     (".vscode/extensions.json", include_str!("added/extensions.json")),
     (".devcontainer/devcontainer.json", include_str!("added/devcontainer.json")),
-    (".github/workflows/labs.yml", include_str!("added/labs.yml")),
+    (WORKFLOW, include_str!("added/labs.yml")),
 ];
 
 /// Adds these files to a starter that contains `parts`, and the solutions of those in `solved`.
@@ -49,7 +52,11 @@ pub(crate) fn add(
     solved: &[String],
     has_course: bool,
     assistants: Assistants,
+    layout: Layout,
 ) {
+    if layout == Layout::Prebuilt {
+        files.insert(WORKFLOW.to_owned(), include_str!("added/labs-prebuilt.yml").into());
+    }
     let lists: Vec<String> =
         parts.iter().map(|part| list_files(part, solved.contains(&part.lab))).collect();
     let fill = |text: &str| text.replace("@FILES@", &lists.join("\n"));

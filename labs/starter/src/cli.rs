@@ -51,6 +51,13 @@ pub struct StarterArguments {
     /// Include all dependencies, so that students can build offline.
     #[arg(long)]
     pub vendor: bool,
+    /// Include the programs as a wheel, so that students need only Python. For a course that
+    /// consists of lab 2; implies --style python, and needs maturin.
+    #[arg(long, conflicts_with = "vendor")]
+    pub prebuilt: bool,
+    /// Build the secret tests that `cargo grade publish` wrote to this file into the wheel.
+    #[arg(long, value_name = "FILE", requires = "prebuilt")]
+    pub add_tests: Option<PathBuf>,
     /// How much AGENTS.md permits coding assistants to do; nothing enforces it.
     #[arg(long, value_enum, default_value_t)]
     pub assistants: Assistants,

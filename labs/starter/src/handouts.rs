@@ -1,7 +1,7 @@
 //! Adapts the README and the book to a course: its name, parts, points and deadlines.
 //!
 //! A page keeps the text between `<!-- with NAME -->` and `<!-- end -->` only if the starter has
-//! what is named: a part, the `store`, the `python` style, or a `course` file.
+//! what is named: a part, the `store`, the `python` style, `prebuilt` programs, or a `course` file.
 //! `<!-- without NAME -->` is the opposite, so no starter has a passage `<!-- without starter -->`.
 //! Passages can be nested.
 
@@ -12,12 +12,15 @@ use labs::files::Files;
 use labs::points::{count_points, format_points};
 use labs::student_files::{Part, StudentFiles};
 use labs::syllabus::{self, Syllabus};
+use raftlab_cargo::Layout;
 
 const README: &str = "README.md";
 const BOOK_DIR: &str = "labs/book/src/";
 /// The chapter of the final project, and the part that it follows.
 const PROJECT_CHAPTER: &str = "transactions.md";
 const PART_BEFORE_PROJECT: &str = "lab6a";
+/// The chapters that are of no use without Rust.
+const RUST_CHAPTERS: [&str; 5] = ["async", "design", "protocol", "quiz", "tarpc"];
 
 /// Adapts the pages. `list` has all parts of the kit, and `withheld` those that the starter lacks.
 pub(crate) fn adapt(
@@ -25,6 +28,7 @@ pub(crate) fn adapt(
     list: &StudentFiles,
     withheld: &[Part],
     course: Option<&Course>,
+    layout: Layout,
 ) -> anyhow::Result<()> {
     // Remove the chapters and hints of the parts that the course omits, or whose project is gone.
     let is_omitted = |part: &&Part| match course {
@@ -35,6 +39,10 @@ pub(crate) fn adapt(
         list.all().filter(is_omitted).map(|part| part.lab.as_str()).collect();
     if !list.all().any(Part::is_python) {
         omitted.push("python");
+    }
+    match layout {
+        Layout::Source => omitted.push("prebuilt"),
+        Layout::Prebuilt => omitted.extend(RUST_CHAPTERS),
     }
     for part in &omitted {
         files.remove(&format!("{BOOK_DIR}{part}.md"));

@@ -14,11 +14,13 @@ pub mod course;
 mod handouts;
 mod manifests;
 pub mod open;
+pub mod prebuilt;
 pub mod publish;
 pub mod python;
 mod selection;
 mod unreleased;
 mod vendor;
+mod wheel;
 
 use anyhow::{anyhow, bail};
 use clap::ValueEnum;
@@ -26,6 +28,7 @@ use course::Course;
 use labs::files::Files;
 use labs::student_files::{self, Part, StudentFiles};
 use mutants::regions::{self, Region};
+use raftlab_cargo::Layout;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -68,6 +71,8 @@ pub struct Handout<'a> {
     pub solved: Option<&'a str>,
     /// How much of Raft's core is included.
     pub style: Style,
+    /// The layout that the pages describe. [`prebuilt::split`] completes a prebuilt starter.
+    pub layout: Layout,
     /// How much AGENTS.md permits coding assistants to do.
     pub assistants: added::Assistants,
     /// Whether the solution's fields and blocks stay, because the new bodies use them.
@@ -85,6 +90,7 @@ impl Default for Handout<'_> {
             through: None,
             solved: None,
             style: Style::default(),
+            layout: Layout::Source,
             assistants: added::Assistants::default(),
             keeps_fields: false,
             new_body: |region, _| regions::stub(region),
@@ -250,8 +256,9 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
         &contents.solved,
         handout.course.is_some(),
         handout.assistants,
+        handout.layout,
     );
-    handouts::adapt(&mut files, &list, &withheld, handout.course)?;
+    handouts::adapt(&mut files, &list, &withheld, handout.course, handout.layout)?;
     selection::remove_dead_links(&mut files, &kit);
     if let Some(bytes) = files.get_mut(student_files::PATH) {
         *bytes = student_files::hide_settings(&String::from_utf8_lossy(bytes)).into_bytes();

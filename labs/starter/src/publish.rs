@@ -1,17 +1,19 @@
 //! `cargo labs starter`: writes the starter as a git repository with one commit, optionally with
 //! all dependencies.
 //!
-//! Invariant: the same sources and options produce identical bytes, including the commit hash.
+//! Invariant: the same sources and options produce identical bytes, including the commit hash. A
+//! wheel also depends on the machine that builds it.
 
 use crate::cli::StarterArguments;
 use crate::course::{self, Course};
-use crate::{Contents, Handout, Style, generate, python, vendor};
+use crate::{Contents, Handout, Style, generate, prebuilt, python, vendor, wheel};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::git::Git;
 use labs::student_files::StudentFiles;
 use labs::targets::Workspace;
 use labs::upgrade::kit_record::{self, KitRecord};
+use raftlab_cargo::Layout;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -26,16 +28,20 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     reject_inside_course(&workspace.root, out)?;
 
-    let course = Course::load(&workspace.root).map_err(CliError::usage)?;
+    let course = load_course(&workspace.root, arguments).map_err(CliError::usage)?;
     let handout = Handout {
         course: course.as_ref(),
         through: arguments.through.as_deref(),
         solved: arguments.solved.as_deref(),
         style: arguments.style.or(course.as_ref().map(|course| course.style)).unwrap_or_default(),
+        layout: if arguments.prebuilt { Layout::Prebuilt } else { Layout::Source },
         assistants: arguments.assistants,
         ..Handout::default()
     };
-    let files = generate(&workspace.root, &handout).map_err(CliError::usage)?;
+    let mut files = generate(&workspace.root, &handout).map_err(CliError::usage)?;
+    if arguments.prebuilt {
+        files = prebuild(&workspace.root, files, arguments.add_tests.as_deref())?;
+    }
     let list = StudentFiles::load(&workspace.root)?;
     let Contents { included, solved } = handout.parts(&list)?;
     let needs_rust_raft =
@@ -76,6 +82,31 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     print_summary(arguments, file_count);
     println!("{repository_status}");
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the course to hand out; `None` for the whole kit.
+fn load_course(root: &Path, arguments: &StarterArguments) -> anyhow::Result<Option<Course>> {
+    let course = Course::load(root)?;
+    if !arguments.prebuilt {
+        return Ok(course);
+    }
+    anyhow::ensure!(
+        arguments.style.is_none_or(|style| style == Style::Python),
+        "cannot create a prebuilt starter for Rust, which students compile. Use --style python"
+    );
+    let mut course = prebuilt::course(root, course)?;
+    course.style = Style::Python;
+    Ok(Some(course))
+}
+
+/// Replaces a generated starter's sources with a wheel, which includes the `published` tests.
+fn prebuild(root: &Path, mut sources: Files, published: Option<&Path>) -> Result<Files, CliError> {
+    if let Some(file) = published {
+        sources.extend(labs::add_tests::read(file).map_err(CliError::usage)?);
+    }
+    let prebuilt::Prebuilt { mut files, wheel_sources } = prebuilt::split(sources)?;
+    files.extend(wheel::build(root, &wheel_sources)?);
+    Ok(files)
 }
 
 /// Says what was created, and what to do about the solutions in it.
@@ -131,6 +162,9 @@ fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
 pub fn notes(root: &Path, course: Option<&Course>) -> Vec<String> {
     let mut notes = course.map(|course| course.rubric.notes.clone()).unwrap_or_default();
 
+    // A prebuilt starter has a course even without the file.
+    let has_course_file = !matches!(Course::load(root), Ok(None));
+
     // Look for misplaced files in the top two levels of the workspace.
     let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths = Vec::new();
@@ -149,7 +183,7 @@ pub fn notes(root: &Path, course: Option<&Course>) -> Vec<String> {
                 path.display(),
                 course::PATH
             ));
-        } else if name == "course.toml" && course.is_none() {
+        } else if name == "course.toml" && !has_course_file {
             notes.push(format!("{} is not read. Move it to {}", path.display(), course::PATH));
         }
     }
@@ -177,7 +211,9 @@ fn write(
 
     // Let cargo prune the lock file, which still lists the dependencies of the course's own tree.
     // Otherwise the students' first build would change it.
-    let _ = labs::cargo::metadata(starter.cargo(), &[]);
+    if Layout::of(out) == Layout::Source {
+        let _ = labs::cargo::metadata(starter.cargo(), &[]);
+    }
     if with_dependencies {
         vendor::add(&starter)?;
     }

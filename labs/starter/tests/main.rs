@@ -4,6 +4,7 @@ mod course;
 mod edited;
 #[cfg(unix)]
 mod launch;
+mod prebuilt;
 mod python;
 mod regions;
 mod standalone;

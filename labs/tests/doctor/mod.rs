@@ -14,6 +14,7 @@ const GIB: u64 = 1 << 30;
 fn healthy_facts() -> Facts {
     Facts {
         os: Some("linux"),
+        wheel: None,
         rustc: Some(Ok("rustc 1.90.0 (1159e78c4 2025-09-14)".to_owned())),
         cargo: Some(Ok("cargo 1.90.0 (840b83a10 2025-07-30)".to_owned())),
         min_rust_version: Some("1.88".to_owned()),

@@ -66,7 +66,7 @@ fn hints_are_complete_and_up_to_date() {
             let hinted_names = names_of(hints);
             let missing: Vec<&String> = expected.difference(&hinted_names).collect();
             let stale_hints: Vec<&String> = hinted_names.difference(&expected).collect();
-            let file = format!("{}/{}.toml", hint_files::FOLDER, part.lab);
+            let file = format!("{}/{}.toml", raftlab_cargo::Layout::Source.hints_dir(), part.lab);
             assert!(
                 missing.is_empty() && stale_hints.is_empty(),
                 "{file}: {kind} without hints: {missing:?}; outdated hints: {stale_hints:?}"

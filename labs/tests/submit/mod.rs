@@ -15,15 +15,19 @@ struct Starter(tempfile::TempDir);
 
 impl Starter {
     fn new() -> Starter {
-        let texts = [
+        Starter::with(&[
             ("Cargo.toml", "[workspace]\n"),
             ("README.md", "Hello.\n"),
             (labs::student_files::PATH, LIST),
             (OWN, "// A stub.\n"),
             (KIT, "mod own;\n"),
             ("raft/tests/a.script", "servers 3"),
-        ];
-        let mut files: Files = texts.map(|(path, text)| (path.to_owned(), text.into())).into();
+        ])
+    }
+
+    fn with(texts: &[(&str, &str)]) -> Starter {
+        let mut files: Files =
+            texts.iter().map(|&(path, text)| (path.to_owned(), text.into())).collect();
         let record = KitRecord::from_files(&files, Vec::new());
         files.insert(kit_record::PATH.to_owned(), record.to_text().into_bytes());
         let folder = tempfile::tempdir().expect("a temporary directory");
@@ -60,6 +64,30 @@ impl Starter {
     fn submit(&self) -> String {
         self.labs(&["submit", "--out", "target/work.zip"])
     }
+}
+
+pub(crate) fn python_runs_with_only_the_packed_file() {
+    let core = labs::student_files::PYTHON_CORE;
+    let starter = Starter::with(&[
+        (raftlab_cargo::Layout::REQUIREMENTS, ""),
+        (labs::student_files::PATH, &LIST.replace(OWN, core)),
+        (core, "# A stub.\n"),
+    ]);
+    starter.write(core, "import helpers\n");
+    for name in ["helpers.py", "more/__init__.py", "limits.json", "test_raft.py"] {
+        starter.write(&format!("raft/src/python/{name}"), "");
+    }
+    let added = ["raft/src/python/helpers.py", "raft/src/python/more/__init__.py"];
+    assert_eq!(starter.tree().added, added);
+
+    // In place of the test program, a shell reports what Python would find.
+    let script = "echo found $(ls src/python) in [$PYTHONPATH] with $RAFTLAB_CORE >&2; exit 1";
+    let mut command = Command::new(testkit::built_program("labs"));
+    command.arg("submit").current_dir(starter.0.path()).env_remove("CARGO_MANIFEST_DIR");
+    command.env("RAFTLAB_LAUNCHER", format!("{}\n-c\n{script}", testkit::program("sh").display()));
+    command.env("PYTHONPATH", "lib").env("RAFTLAB_CORE", "py -3 raft/src/python/serve.py");
+    let stderr = String::from_utf8(command.output().expect("it starts").stderr).expect("UTF-8");
+    assert!(stderr.contains("found raft.py in [] with py -3 -S -B raft/"), "{stderr}");
 }
 
 pub(crate) fn work_that_is_not_graded_is_named() {

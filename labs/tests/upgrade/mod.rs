@@ -148,6 +148,33 @@ fn read(directory: &Path, path: &str) -> String {
     std::fs::read_to_string(directory.join(path)).expect("a file")
 }
 
+pub(crate) fn the_kind_of_starter_changes_only_on_request() {
+    testkit::program("git");
+    let core = labs::student_files::PYTHON_CORE;
+    let python_list = LIST.replace("a.rs", core);
+    let manifest = ("Cargo.toml", "[workspace]\n");
+    let kinds = [
+        starter(LIST, &[], &[manifest, ("a.rs", "stub")]),
+        starter(&python_list, &[], &[manifest, (core, "stub")]),
+        starter(&python_list, &[], &[(raftlab_cargo::Layout::REQUIREMENTS, ""), (core, "stub")]),
+    ];
+    for (from, to) in [(1, 0), (0, 1), (1, 2), (2, 1)] {
+        let parent = tempfile::tempdir().expect("a directory");
+        let student = parent.path().join("mine");
+        files::write(&kinds[from].files, &student).expect("files");
+        files::write(&kinds[to].files, &parent.path().join("new")).expect("files");
+        for command in [&["init"][..], &["add", "--all"], &["commit", "-m", "start"]] {
+            Git::at(&student).as_kit().run(command).expect("a repository");
+        }
+
+        let (code, _, stderr) = labs(&student, &["upgrade", "../new"]);
+        assert!(code == Some(2) && stderr.contains("add --switch"), "{from} to {to}: {stderr}");
+        let (code, stdout, stderr) = labs(&student, &["upgrade", "../new", "--switch"]);
+        assert!(code == Some(0) && stdout.contains("This tree was"), "{stdout}{stderr}");
+        assert_eq!(stdout.contains(core), to == 0, "{stdout}");
+    }
+}
+
 /// Upgrades a student's single-commit repository to a newer kit that adds the next part.
 pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
     testkit::program("git");

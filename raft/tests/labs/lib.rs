@@ -19,6 +19,7 @@ mod lab4b;
 mod log;
 mod members;
 mod mine;
+mod published;
 mod raw;
 mod record;
 mod script;
@@ -74,6 +75,7 @@ pub fn scenarios() -> Vec<scenario::Scenario> {
         dimensions::LAB4A,
         &lab4b::scenarios(),
         &secret::scenarios(),
+        &published::scenarios(),
     ]
     .concat()
 }

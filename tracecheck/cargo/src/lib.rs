@@ -1,4 +1,5 @@
-//! Asks Cargo for the paths of the workspace, its target directory and its programs.
+//! Asks Cargo for the paths of the workspace, its target directory and its programs. A prebuilt
+//! starter has no Cargo, and its [`Layout`] has the answers.
 //!
 //! - Choice: all paths come from Cargo's JSON output, or from variables that it sets at run time.
 //! - Reason: the layout of a build depends on Cargo's version and the user's settings. And if a
@@ -7,8 +8,10 @@
 
 mod error;
 mod json;
+mod layout;
 
 pub use error::{Error, Failure};
+pub use layout::Layout;
 
 use std::collections::BTreeMap;
 use std::env;
@@ -54,7 +57,8 @@ pub fn workspace_root() -> &'static Path {
 ///
 /// This starts no process and reads no file, so it also works in the grader's sandbox.
 pub fn workspace_of(directory: &Path) -> &Path {
-    directory.ancestors().find(|root| root.join("Cargo.lock").is_file()).unwrap_or(directory)
+    let is_root = |folder: &&Path| folder.join(Layout::of(folder).root_marker()).is_file();
+    directory.ancestors().find(is_root).unwrap_or(directory)
 }
 
 /// Returns whether the workspace at `root` is a students' starter, as opposed to the whole kit.
@@ -72,6 +76,9 @@ pub fn has_store(root: &Path) -> bool {
 /// # Errors
 /// Returns an error if Cargo cannot read the workspace.
 pub fn target_dir(root: &Path) -> Result<PathBuf, Error> {
+    if Layout::of(root) == Layout::Prebuilt {
+        return Ok(root.join("target"));
+    }
     let mut cargo = command();
     cargo.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]).current_dir(root);
     let directory = json::string_field(&output(&mut cargo)?, "target_directory");
@@ -79,7 +86,7 @@ pub fn target_dir(root: &Path) -> Result<PathBuf, Error> {
 }
 
 /// Returns the path of one of the running workspace's programs. Unless Cargo or an alias has passed
-/// the path, the first call builds the program.
+/// the path, or pip has installed it, the first call builds the program.
 ///
 /// # Errors
 /// Returns an error with Cargo's output if the build fails.
@@ -87,6 +94,11 @@ pub fn program(name: &str) -> Result<PathBuf, Error> {
     static BUILT: Mutex<BTreeMap<String, PathBuf>> = Mutex::new(BTreeMap::new());
     if let Some(path) = env::var_os(format!("{PROGRAM_VAR_PREFIX}{name}")) {
         return Ok(path.into());
+    }
+    if Layout::of(workspace_root()) == Layout::Prebuilt {
+        let folder = Layout::installed_dir()
+            .map_err(|source| Error::Start { program: name.into(), source })?;
+        return Ok(folder.join(format!("{name}{}", env::consts::EXE_SUFFIX)));
     }
 
     let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);

@@ -62,11 +62,15 @@ impl Course {
     pub fn load(root: &Path) -> anyhow::Result<Option<Course>> {
         let Some(path) = find(root, PATH)? else { return Ok(None) };
         let (text, _) = read_file(&path)?;
+        Course::from_text(root, &text).map(Some)
+    }
+
+    /// Returns the course that the workspace at `root` would have with this text in its file.
+    pub(crate) fn from_text(root: &Path, text: &str) -> anyhow::Result<Course> {
         let list = StudentFiles::load(root)?;
         let mut tests = stored_tests(root)?;
         tests.extend(secret::load(root, &list)?.into_iter().map(|test| test.listed));
-        let course = Course::parse(&text, &list, tests);
-        course.map(Some).map_err(|error| anyhow!("{PATH}, {error:#}"))
+        Course::parse(text, &list, tests).map_err(|error| anyhow!("{PATH}, {error:#}"))
     }
 
     /// Parses the text of the file.
