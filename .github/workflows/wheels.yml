@@ -42,7 +42,7 @@ jobs:
           pip install -r wheels/requirements.txt
           cp ../../raft/src/python/raft.py raft/src/python
           labs run --seeds 1
-      - uses: actions/
+      - uses: actions/upload-artifact@v4
         with:
           name: wheel-${{ matrix.system }}
           path: target/prebuilt/wheels/*.whl

@@ -12,10 +12,8 @@ use scenario::external;
 use std::ops::Range;
 use toml_edit::{Array, value};
 
-/// The kit's program that runs the students' file.
-pub const SERVER: &str = "raft/src/python/serve.py";
-/// Without site packages and cached bytecode, so that Python runs what the grader would.
-pub const OPTIONS: [&str; 2] = ["-S", "-B"];
+pub use labs::python::{OPTIONS, SERVER};
+
 /// The last part in Python. Later ones need a Raft in Rust.
 pub const LAST_PART: &str = "lab2d";
 
@@ -113,7 +111,7 @@ pub fn with_stubs(solution: &str, solved: &[String]) -> anyhow::Result<String> {
 
 /// Returns the command with which a starter runs the students' file.
 pub(crate) fn command() -> String {
-    format!("python3 {} {SERVER}", OPTIONS.join(" "))
+    labs::python::command(labs::python::INTERPRETER)
 }
 
 /// Makes a guided starter test and grade the Python file. Returns its list of students' files.

@@ -4,7 +4,7 @@
 
 use anyhow::{Context, ensure};
 use labs::files::{self, Files};
-use labs::{fingerprint, requirements, sharing, student_files, targets};
+use labs::{fingerprint, requirements, student_files, targets};
 use mutants::sharing::parse_manifest;
 use raftlab_cargo::{Failure, Layout};
 use std::path::Path;
@@ -52,10 +52,10 @@ fn is_compiled(path: &str) -> bool {
 
 /// Builds the wheel for this platform, and returns it under its path in the starter.
 pub(crate) fn build(course_root: &Path, sources: &Files) -> anyhow::Result<Files> {
-    let copy = sharing::copy_directory(course_root, "wheel")?;
+    let copy = targets::directory(course_root).join("wheel");
     files::mirror(sources, &copy)?;
     // With its own target directory, the build cannot reuse a crate that contains the solution.
-    let target = targets::directory(course_root).join("wheel");
+    let target = copy.join("target");
     // Mirroring has deleted the previous wheel.
     let out = copy.join(Layout::WHEELS_DIR);
 
