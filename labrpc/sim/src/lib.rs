@@ -60,5 +60,5 @@ pub use sim::Sim;
 pub use standalone::run_standalone;
 pub use tokio::world::{Budget, Refused, with_budget};
 pub use trace::FinishedTrace;
-pub use turn::{Turn, count_turns, current_turn, report_progress};
+pub use turn::{Turn, count_turns, current_turn, on_progress, report_progress};
 pub use world::Options;

@@ -13,6 +13,7 @@ thread_local! {
     static TURN: Cell<Option<Turn>> = const { Cell::new(None) };
     static IS_DOWN: Cell<bool> = const { Cell::new(false) };
     static COUNTER: RefCell<Option<Arc<AtomicU64>>> = const { RefCell::new(None) };
+    static ON_PROGRESS: Cell<Option<fn()>> = const { Cell::new(None) };
 }
 
 /// Lets another thread monitor this one: `counter` is incremented whenever a turn starts or ends,
@@ -21,10 +22,18 @@ pub fn count_turns(counter: Option<Arc<AtomicU64>>) {
     COUNTER.set(counter);
 }
 
+/// Makes [`report_progress`] call `listener` on this thread, which can then monitor itself.
+pub fn on_progress(listener: fn()) {
+    ON_PROGRESS.set(Some(listener));
+}
+
 /// Signals to the monitoring thread that long-running work is making progress.
 pub fn report_progress() {
     // Add two, because the lowest bit says whether a turn is running.
     count(2);
+    if let Some(listener) = ON_PROGRESS.get() {
+        listener();
+    }
 }
 
 fn count(increment: u64) {

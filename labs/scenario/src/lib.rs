@@ -80,7 +80,7 @@ use std::sync::atomic::Ordering;
 pub use book_order::sort_in_book_order;
 pub use external::connect;
 pub use labrpc_interpose::{Stuck, allocated, total_allocated};
-pub use labrpc_sim::{Abort, Fault, Misuse, Plan, run_standalone};
+pub use labrpc_sim::{Abort, Fault, Misuse, Plan, report_progress, run_standalone};
 pub use line::ExplorationProgress;
 pub use moment::moment as report_moment;
 pub use packages::{PROJECTS_DIR, packages_with_part};

@@ -174,6 +174,7 @@ impl Search<'_> {
             }
 
             next += 1;
+            scenario::report_progress();
             self.stats.open = u64::from(self.visited.len() - next);
             if next.is_multiple_of(PROGRESS_INTERVAL) {
                 self.update_statistics();

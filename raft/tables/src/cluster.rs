@@ -465,10 +465,10 @@ impl Cluster {
         let check = |effects: &[Effect]| {
             sanity::assert_valid(me, effects, |to| servers.contains(to), request_of);
         };
+        self.report_progress();
         match &mut self.trace {
             Some(trace) => trace.step(me, &input, cause, &mut effects, &check),
             None => {
-                self.report_progress();
                 Rc::make_mut(&mut self.world.cores[position(me)]).step(input, &mut effects);
                 check(&effects);
             }

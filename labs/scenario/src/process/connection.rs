@@ -27,8 +27,9 @@ const MAX_PRINTED_BYTES: usize = 32 << 20;
 /// Maximum length of an error message or a signal's name from a process, which is not trusted.
 const MAX_QUOTED_LENGTH: usize = 200;
 
-/// The CPU time limit for an exploration, as a multiple of the limit for a server's turn.
-const EXPLORATION_FACTOR: u64 = 8;
+/// The CPU time limit for a batch of steps in a table or an exploration, as a multiple of the limit
+/// for a server's turn. The process restarts it after each batch.
+const BATCH_FACTOR: u64 = 8;
 
 /// The socket of the program that starts the processes.
 static SOCKET: OnceLock<PathBuf> = OnceLock::new();
@@ -101,9 +102,9 @@ impl Connection {
     fn send_request(&mut self, request: &[u8]) -> Vec<u8> {
         let (node, now_ns) = current_turn().unwrap_or((Node::Run, 0));
         let mut max_cpu_us = watchdog::max_turn_cpu(guard::has_full_limits()).as_micros() as u64;
-        // Only explorations call this outside of a server's turn.
+        // Only tables and explorations call this outside of a server's turn.
         if node == Node::Run {
-            max_cpu_us *= EXPLORATION_FACTOR;
+            max_cpu_us *= BATCH_FACTOR;
         }
         let pieces = [&now_ns.to_le_bytes(), &max_cpu_us.to_le_bytes(), request];
         let send_result = frame::send(&self.stream, frame::REQUEST, &pieces);
@@ -113,6 +114,9 @@ impl Connection {
         loop {
             match self.reader.next(&self.stream) {
                 Ok((frame::RESPONSE, response)) => return response,
+                Ok((frame::PRINTED, text)) if text.is_empty() && node == Node::Run => {
+                    labrpc_sim::report_progress();
+                }
                 Ok((frame::PRINTED, text)) if printed_bytes < MAX_PRINTED_BYTES => {
                     printed_bytes += text.len();
                     labrpc::print(format_args!("{}", String::from_utf8_lossy(&text)), true);

@@ -18,7 +18,7 @@ pub(super) const BEGIN: u8 = 0;
 pub(super) const REQUEST: u8 = 1;
 /// From the process: the response.
 pub(super) const RESPONSE: u8 = 2;
-/// From the process: what the code has printed.
+/// From the process: what the code has printed. An empty one says that a search is advancing.
 pub(super) const PRINTED: u8 = 3;
 /// The last frame from the process: how the code under test terminated it.
 pub(super) const ENDED: u8 = 4;

@@ -28,6 +28,8 @@ const MAX_PRINTED_BYTES: usize = 10 << 20;
 /// Interval for resending the signal that stops a runaway turn, because the first signal may arrive
 /// during a memory allocation.
 const SIGNAL_INTERVAL: Duration = Duration::from_millis(20);
+/// A search restarts its limits after this many steps, because that takes longer than a step.
+const BATCH_STEPS: u64 = 256;
 
 /// The connection to the program that sends the requests.
 static CLIENT: OnceLock<UnixStream> = OnceLock::new();
@@ -36,6 +38,27 @@ thread_local! {
     static PRINTED: RefCell<String> = const { RefCell::new(String::new()) };
     /// Total number of printed bytes.
     static PRINTED_BYTES: Cell<usize> = const { Cell::new(0) };
+    static CPU_LIMIT: RefCell<Option<CpuLimit>> = const { RefCell::new(None) };
+}
+
+/// Interrupts a request that uses too much CPU time without making progress.
+struct CpuLimit {
+    timer: Timer,
+    expiration: Expiration,
+    steps: u64,
+}
+
+/// Counts a step of a search. After each batch, restarts the limits of both processes.
+fn count_step() {
+    CPU_LIMIT.with_borrow_mut(|limit| {
+        let (Some(limit), Some(client)) = (limit, CLIENT.get()) else { return };
+        limit.steps += 1;
+        if limit.steps.is_multiple_of(BATCH_STEPS) {
+            // After an error, the old limits stay in force.
+            let _ = limit.timer.set(limit.expiration, TimerSetTimeFlags::empty());
+            let _ = frame::send(client, frame::PRINTED, &[]);
+        }
+    });
 }
 
 /// Performs the initialization that all server processes share.
@@ -86,6 +109,7 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
     // Give up the right to write files and open sockets. The grader's sandbox needs the same kernel
     // feature, and reports it if it is missing.
     labrpc_interpose::confine();
+    labrpc_sim::on_progress(count_step);
     let mut handler = new_handler();
     loop {
         // A request has the virtual time (bytes 0 to 7), the CPU time limit in microseconds (bytes
@@ -95,7 +119,9 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
         let cpu_time = Duration::from_micros(read_u64(&request, 8));
         let expiration = Expiration::IntervalDelayed(cpu_time.into(), SIGNAL_INTERVAL.into());
         timer.set(expiration, TimerSetTimeFlags::empty())?;
+        CPU_LIMIT.set(Some(CpuLimit { timer, expiration, steps: 0 }));
         let result = labrpc_sim::run_standalone(|| handler(request.get(16..).unwrap_or_default()));
+        timer = CPU_LIMIT.take().expect("it was set above").timer;
 
         // Send what the code has printed, and then its response or the reason why it has failed.
         send_prints();

@@ -13,6 +13,7 @@ use std::path::Path;
 tests! {
     separate_processes_give_the_same_reports,
     separate_processes_share_no_statics,
+    a_search_may_take_longer_than_its_steps,
     programs_give_the_same_traces,
     programs_cannot_act_for_others,
     hostile::frames_can_arrive_in_pieces,
@@ -95,6 +96,16 @@ fn separate_processes_share_no_statics() {
     };
     let first = hashes_for("4");
     assert_eq!(first, hashes_for("4"));
+}
+
+fn a_search_may_take_longer_than_its_steps() {
+    let folder = temp_dir();
+    let socket = folder.path().join("cores");
+    let _cores = cores(&socket);
+    let arguments = ["--raftlab", "run", "--names", "searches", "--seeds", "1", "--cores"];
+    let mut command = command(&arguments, &[ENVIRONMENT[0], ("RAFTLAB_TURN", "15")], folder.path());
+    let runs = crate::reported_runs(&command.arg(socket).output().expect("the suite starts"));
+    assert_eq!(runs[0].verdict, RunVerdict::Pass, "{runs:?}");
 }
 
 fn programs_give_the_same_traces() {

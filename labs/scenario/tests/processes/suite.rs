@@ -25,13 +25,17 @@ macro_rules! scenarios_named {
 }
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    scenarios_named!("echoes" "prints" "panics" "stub" "sleeps" "loops" "recurses" "hoards" "exits" "aborts" "counts" "draws")
+    scenarios_named!("echoes" "prints" "panics" "stub" "sleeps" "loops" "recurses" "hoards" "exits" "aborts" "counts" "draws" "searches")
 }
 
 fn run(name: &'static str, seed: u64) -> Run {
     let servers = vec![Server(1), Server(2)];
     let setting = scenario_fixtures::troubled::setting(name, seed, &servers);
     let main = async move |sim: labrpc_sim::Sim| {
+        if name == "searches" {
+            scenario::connect(seed).unwrap_or_else(answer)(b"searches 1");
+            return Ok(());
+        }
         for server in servers {
             drop(sim.start(server.into()));
             let mut handler =
@@ -71,6 +75,12 @@ fn perform(request: &str) -> String {
         "stub" => labrpc::not_implemented!("Count the votes."),
         "sleeps" => std::thread::sleep(std::time::Duration::from_secs(3)),
         "loops" => while black_box(true) {},
+        "searches" => {
+            for _ in 0..100_000 {
+                scenario::report_progress();
+                black_box(vec![1_u8; 100_000]);
+            }
+        }
         "recurses" => return recurse(black_box(1)).to_string(),
         "hoards" => {
             let mut buffers = Vec::new();

@@ -144,6 +144,8 @@ impl RealServer {
             self.step_count += 1;
         }
 
+        // The limit on CPU time is for one step, but a script can take many in one turn.
+        scenario::report_progress();
         let before = self.core.state();
         let mut effects = self.io.checked_step(self.me, &mut self.core, |core, effects| {
             self.sim.on_sync(self.me.into(), || core.step(&input, effects));
