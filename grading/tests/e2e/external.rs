@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const FIRST_TEST: &str = "lab2a_01_first_leader";
+/// The edit after which the kit treats the solution like any other program.
+const ANY_LANGUAGE: (&str, &str) = (", \"is_python_kit\": True", "");
 
 static PROGRAM: LazyLock<Binary> = LazyLock::new(|| {
     let workspace = Workspace::current().expect("the test runs in the workspace");
@@ -57,7 +59,9 @@ impl Python {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let source = testkit::workspace_root().join(labs::student_files::PYTHON_DIR);
         let mut matches = vec![0; edits.len()];
-        for name in ["raft.py", "raftkit.py", "dispatch.py", "serve.py"] {
+        for name in
+            ["raft.py", "raftkit.py", "dispatch.py", "serve.py", "kit_fields.py", "kit_checks.py"]
+        {
             let mut text = std::fs::read_to_string(source.join(name)).expect("it exists");
             for ((old, new), count) in edits.iter().zip(&mut matches) {
                 *count += text.matches(old).count();
@@ -104,6 +108,46 @@ fn the_limit_on_cpu_time_is_for_one_step_of_a_table() {
     for test in ["lab2b_26_long_outages", "lab2b_30_level_state"] {
         let line = run_with(&program, test, 0);
         assert_eq!(line.verdict, RunVerdict::Pass, "{:?}", line.report);
+    }
+}
+
+#[test]
+fn a_server_may_keep_anything_in_its_fields() {
+    let top = "import collections, logging, os, threading\nNOBODY = object()\n\
+               class Peer:\n    __slots__ = 'owner'\nclass Raft(Core):";
+    for fields in [
+        "self.logger = logging.getLogger('raft'); self.handler = self.on_vote",
+        "self.peer = Peer(); self.peer.owner = self; self.all = collections.deque([self])",
+        "self.lock = threading.RLock(); self.file = open(os.devnull); self.os = os",
+        "self.counts = collections.defaultdict(lambda: 0); self.keys = self.counts.keys()",
+    ] {
+        let init = format!(
+            "super().__init__(me, config); self.last = NOBODY; self.get = lambda: self; {fields}"
+        );
+        let edits = [
+            ("class Raft(Core):", top),
+            ("super().__init__(me, config)", &init),
+            ("self.term += 1", "self.term += 1; assert self.last is NOBODY and self.get() is self"),
+        ];
+        let line = run_edited(&edits, "lab2c_12_all_crashes_in_elections");
+        assert_eq!(line.verdict, RunVerdict::Pass, "{fields}: {:?}", line.report);
+    }
+}
+
+#[derive(Deserialize)]
+struct Slips {
+    slips: Vec<[String; 4]>,
+}
+
+#[test]
+fn everyday_mistakes_in_python_are_named() {
+    let file: Slips = toml_edit::de::from_str(include_str!("slips.toml")).expect("it is valid");
+    for [test, old, new, expected] in file.slips {
+        let line = run_edited(&[(&old, &new)], &test);
+        assert_report(&line, &[&expected]);
+        for foreign in ["panic", "null", "Some(", "JSON"] {
+            assert!(!report(&line).contains(foreign), "{}", report(&line));
+        }
     }
 }
 
@@ -205,14 +249,17 @@ fn a_breach_of_the_protocol_is_quoted() {
             "according to its disk and its writes",
         ),
         (
-            "{\"fields\": describe(self.cores[line[\"id\"]])}",
-            "{}",
+            "{\"fields\": describe",
+            "{} and {\"fields\": describe",
             "lab2a_34_level_state",
             "`fields`",
         ),
         ("\"fields\": describe", "\"field\": describe", "lab2a_23_all_message_orders", "`field`"),
     ] {
-        assert_report(&run_edited(&[(old, new)], test), &[expected, "sent {", "answer {"]);
+        assert_report(
+            &run_edited(&[ANY_LANGUAGE, (old, new)], test),
+            &[expected, "sent {", "answer {"],
+        );
     }
 }
 
@@ -226,7 +273,8 @@ fn a_core_that_cannot_start_is_not_judged() {
 #[test]
 fn loops_and_unfinished_answers_are_reported() {
     let endless = ("self.votes = {self.me}", "while True: pass");
-    let expected = ["used up its CPU time", "\"timer\"", "still running in become_pre_candidate"];
+    let expected =
+        ["used up its CPU time", "Timer.ELECTION", "still running in become_pre_candidate"];
     assert_report(&run_edited(&[endless], FIRST_TEST), &expected);
 
     let unfinished = ("f\"{text}\\n\"", "(text + '\\n' * (program.lines_read < 3))");
@@ -242,7 +290,7 @@ fn shared_memory_and_clocks_are_told_apart() {
     ];
     assert_report(
         &run_edited(&shared, "lab2a_12_leader_disconnected"),
-        &["first in step", "class attribute", "replayed {"],
+        &["first in step", "class attribute", "replayed (effects=["],
     );
 
     let crash = "super().__init__(me, config); Raft.count += 1; Raft.count < 3 or os._exit(2)";

@@ -11,9 +11,10 @@
 use crate::early_end::is_breach;
 use crate::process::RequestHandler;
 use crate::scenario::{Ending, Run, Scenario};
-use crate::text::shell_word;
+use crate::text::{Row, shell_word};
 use crate::{guard, judge, output, thread_plan};
 use labrpc_sim::Abort;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, OnceLock};
 
 pub use crate::early_end::{Quote, breach, end_run, give_up};
@@ -36,6 +37,12 @@ pub type Review = fn(&FinishedRun) -> Option<Ending>;
 
 /// Set if, and only if, this test program uses an external core.
 static REVIEW: OnceLock<Review> = OnceLock::new();
+
+/// Set once the external core has said that it is the kit's own, in Python.
+static IS_PYTHON: AtomicBool = AtomicBool::new(false);
+/// The suspicious lines in the external core's source.
+static WARNINGS: OnceLock<Vec<String>> = OnceLock::new();
+const MAX_WARNINGS: usize = 3;
 
 /// A run whose servers have all ended.
 #[derive(Debug)]
@@ -97,6 +104,31 @@ pub fn is_active() -> bool {
         // Scripts and explorations are not tests, so they have no name.
         None => true,
     }
+}
+
+/// Makes reports speak of Python.
+pub fn use_python() {
+    IS_PYTHON.store(true, Ordering::Relaxed);
+}
+
+/// Returns whether the run on this thread uses the kit's core in Python.
+pub fn is_python() -> bool {
+    IS_PYTHON.load(Ordering::Relaxed) && is_active()
+}
+
+/// Adds warnings about the core's source to all later reports, unless they have them already.
+pub fn warn_once(find: fn() -> Vec<String>) {
+    // Not `get_or_init`, because a run must not wait for another thread.
+    if WARNINGS.get().is_none() {
+        let _ = WARNINGS.set(find());
+    }
+}
+
+/// Returns the rows with those warnings, if the scenario uses the external core.
+pub(crate) fn warnings(scenario: &Scenario) -> impl Iterator<Item = Row> {
+    let warnings = WARNINGS.get().filter(|_| scenario.name.starts_with(LAB2_TEST_PREFIX));
+    let shown = warnings.into_iter().flatten().take(MAX_WARNINGS);
+    shown.map(|text| Row::new("warning", tracecheck::escape_control(text)))
 }
 
 /// Starts a process for one server's Rust code, and returns a function that sends it requests.

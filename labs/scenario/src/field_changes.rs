@@ -1,7 +1,7 @@
 //! Renders a step of a server: its input, the fields that it changed, and the other fields.
 //!
 //! The only source is the text that `Debug` prints for the student's own types, so this module
-//! parses and shortens that text.
+//! parses and shortens that text. A core in Python prints its objects as `Name(field=value)`.
 //!
 //! Fields that still have their initial values are left out. That removes the settings and the
 //! fields of later labs without knowing the design. Numbers and `None` stay, because they are what
@@ -24,11 +24,14 @@ const MAX_ROW_CHARS: usize = 250;
 const MAX_UNCHANGED_FIELD_CHARS: usize = 170;
 /// Maximum length of all unchanged fields together.
 const MAX_UNCHANGED_ROW_CHARS: usize = 440;
+/// Stands for the value of a field that a step has created or deleted.
+const UNSET: &str = "unset";
 
 /// A field of a struct or an entry of a map, as `Debug` prints it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Field<'a> {
     name: &'a str,
+    separator: &'static str,
     value: &'a str,
 }
 
@@ -37,6 +40,7 @@ pub(crate) fn render(step: &StepFields) -> String {
     let StepFields { server, initial, input, before, after, t_ns } = step;
     let caption = match t_ns {
         Some(t_ns) => format!("{server}'s step at {}; * marks what it changed", seconds(*t_ns)),
+        None if is_object(input) => format!("{server} before the step that raised the exception"),
         None => format!("{server} before the step that panicked"),
     };
     let mut out = String::new();
@@ -48,11 +52,18 @@ pub(crate) fn render(step: &StepFields) -> String {
     append_row(&mut out, "", &truncate(&input_row, MAX_ROW_CHARS));
 
     // Give each changed field a row, and collect the others for one last row.
-    let sender = fields(input).iter().find(|field| field.name == "from").map(|field| field.value);
+    let sender = value_of("from", &fields(input)).or(value_of("peer", &fields(input)));
     let initial_fields = fields(initial);
     let new_fields = fields(after.as_ref().unwrap_or(before));
+    let mut old_fields = fields(before);
+    for new in &new_fields {
+        if value_of(new.name, &old_fields).is_none() {
+            old_fields.push(Field { value: UNSET, ..*new });
+        }
+    }
     let mut unchanged = Vec::new();
-    for (old, new) in fields(before).into_iter().zip(new_fields) {
+    for old in old_fields {
+        let new = Field { value: value_of(old.name, &new_fields).unwrap_or(UNSET), ..old };
         let text = format!("{}: {}", old.name, compare(old.value, new.value, sender));
         if old.value != new.value {
             append_marked_row(&mut out, &truncate(&text, MAX_ROW_CHARS));
@@ -64,6 +75,28 @@ pub(crate) fn render(step: &StepFields) -> String {
         append_row(&mut out, "", &truncate(&unchanged.join(", "), MAX_UNCHANGED_ROW_CHARS));
     }
     out
+}
+
+fn value_of<'a>(name: &str, fields: &[Field<'a>]) -> Option<&'a str> {
+    fields.iter().find(|field| field.name == name).map(|field| field.value)
+}
+
+/// Returns whether a value is an object in Python's notation.
+fn is_object(text: &str) -> bool {
+    text.ends_with(')') && fields(text).first().is_some_and(|field| field.separator == "=")
+}
+
+/// Puts fields into the brackets of `original`. Only an object keeps its name.
+fn enclose(original: &str, fields: &str) -> String {
+    match parse(original) {
+        Some(Composite { name, open: '(', .. }) => format!("{name}({fields})"),
+        _ => format!("{{{fields}}}"),
+    }
+}
+
+/// Abbreviates a struct to its first field.
+fn abbreviate(text: &str, Field { name, separator, value }: Field<'_>) -> String {
+    enclose(text, &format!("{name}{separator}{}, …", shorten(value)))
 }
 
 fn is_number_or_none(value: &str) -> bool {
@@ -93,14 +126,12 @@ fn compare(old: &str, new: &str, sender: Option<&str>) -> String {
         // such a struct for each server, of which only the sender's is worth showing.
         let is_irrelevant = old_field.value == new_field.value && Some(old_field.name) != sender;
         let value = match fields(old_field.value)[..] {
-            [first, _, _, ..] if is_irrelevant => {
-                format!("{{{}: {}, …}}", first.name, shorten(first.value))
-            }
+            [first, _, _, ..] if is_irrelevant => abbreviate(old_field.value, first),
             _ => compare(old_field.value, new_field.value, sender),
         };
-        parts.push(format!("{}: {value}", old_field.name));
+        parts.push(format!("{}{}{value}", old_field.name, old_field.separator));
     }
-    format!("{{{}}}", parts.join(", "))
+    enclose(old, &parts.join(", "))
 }
 
 /// Returns a value without `Some`, the names of structs, and the items of long collections.
@@ -138,7 +169,7 @@ fn shorten_items(composite: &Composite<'_>) -> String {
 
 fn shorten_item(item: &str) -> String {
     match parse_field(item) {
-        Some(Field { name, value }) => format!("{name}: {}", shorten(value)),
+        Some(Field { name, separator, value }) => format!("{name}{separator}{}", shorten(value)),
         None => shorten(item),
     }
 }
@@ -152,8 +183,7 @@ fn summarize_structs(items: &[&str]) -> Option<String> {
     }
     let mut runs = Vec::new();
     for run in first_fields.chunk_by(|previous, next| previous == next) {
-        let Field { name, value } = run[0];
-        runs.push(format!("{} × {{{name}: {}, …}}", run.len(), shorten(value)));
+        runs.push(format!("{} × {}", run.len(), abbreviate(items[0], run[0])));
     }
     // Keep the last runs, because a list changes at its end.
     let omitted = runs.len().saturating_sub(MAX_RUNS);
@@ -208,9 +238,12 @@ fn fields(text: &str) -> Vec<Field<'_>> {
 }
 
 fn parse_field(item: &str) -> Option<Field<'_>> {
-    let (name, value) = item.split_once(": ")?;
+    let is_name = |name: &str| name.chars().all(|ch| ch.is_alphanumeric() || ch == '_');
+    let is_keyword = item.split_once('=').is_some_and(|(name, _)| is_name(name));
+    let separator = if is_keyword { "=" } else { ": " };
+    let (name, value) = item.split_once(separator)?;
     // After a bracket or a quote, the colon belongs to a nested value.
-    if name.contains(['{', '[', '(', '"']) { None } else { Some(Field { name, value }) }
+    if name.contains(['{', '[', '(', '"']) { None } else { Some(Field { name, separator, value }) }
 }
 
 fn truncate(text: &str, max_chars: usize) -> String {

@@ -233,15 +233,24 @@ fn from_panic(run: &Run, node: Node, t_ns: u64, message: &str, location: &str) -
         Some(node) => (format!("{node} at {time}"), format!(" on {node}")),
         None => (format!("at {time}"), String::new()),
     };
+    // The location of an external core's exception is followed by its traceback.
+    let (location, traceback) = location.split_once('\n').unwrap_or((location, ""));
+    let (label, noun, verb) = match traceback {
+        "" => ("panicked", "panic", "panics"),
+        _ => ("raised", "exception", "raises one"),
+    };
     let mut rows =
-        vec![Row::new("panicked", format!("{context}: {message}")), Row::new("location", location)];
+        vec![Row::new(label, format!("{context}: {message}")), Row::new("location", location)];
+    for (number, line) in traceback.lines().enumerate() {
+        rows.push(Row::new(if number == 0 { "traceback" } else { "" }, escape_control(line)));
+    }
     if message.contains("already borrowed") || message.contains("already mutably borrowed") {
         rows.push(Row::new("maybe", BORROW_ADVICE));
     }
-    let mut caption = format!("These are the last events{on_server} before the panic.");
+    let mut caption = format!("These are the last events{on_server} before the {noun}.");
     let has_raft = run.records.iter().any(|record| record.state.is_some());
     if has_raft {
-        caption.push_str(" A step of a Raft core that panics records none.");
+        caption += &format!(" A step of a Raft core that {verb} records none.");
     }
     rows.push(Row::new("before", caption));
     Failure::new(CauseKind::Panic, rows, focus)

@@ -55,7 +55,8 @@ const INDENT: &str = "  ";
 /// fields, which are cut short if the report would still not fit on a screen.
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     let diagnosis = questions::diagnose(failed.run, failure);
-    let warnings = warnings::rows(&failed.run.records);
+    let mut warnings = warnings::rows(&failed.run.records);
+    warnings.extend(external::warnings(failed.scenario));
     let render = |table_lines, fields: &str| {
         render_with(failed, failure, diagnosis.as_ref(), &warnings, table_lines, fields)
     };

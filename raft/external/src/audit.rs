@@ -79,6 +79,7 @@ impl Incarnation {
         id: u64,
     ) -> Result<Option<Difference>, Breach> {
         for (original, step) in self.history.iter().zip(1..) {
+            labrpc_sim::report_progress();
             let (replayed, _) = ask(process, Some(id), original.line.clone())?;
             if replayed.digest != original.digest {
                 let original = original.clone();
@@ -113,6 +114,7 @@ impl Incarnation {
         let Ok(mut process) = exchange::start_process() else { return false };
         let id = process::new_id();
         for exchange in &self.history {
+            labrpc_sim::report_progress();
             if ask(&mut process, Some(id), exchange.line.clone()).is_err() {
                 return false;
             }
@@ -135,7 +137,7 @@ impl Incarnation {
 const SHARED_STATE_ADVICE: &str = "\
     A server's answers should depend only on the lines about it. Two such replays agree, so look \
     for memory that servers share or that survives a crash: a global, a static field, or in \
-    Python a class attribute.";
+    Python a class attribute or a default argument.";
 const NONDETERMINISM_ADVICE: &str = "\
     A server's answers should depend only on the lines about it. Two such replays differ too, so \
     look for a clock, random numbers, threads, or a loop whose order depends on hashes or \

@@ -10,6 +10,7 @@
 use crate::audit::{self, Incarnation};
 use crate::exchange::{self, Breach, Exchange, ask};
 use crate::process::{self, Process};
+use crate::python;
 use crate::wire::{self, Answer, Exception, Line};
 use labrpc::NotImplemented;
 use labrpc::schema::Node;
@@ -26,6 +27,7 @@ use std::rc::Rc;
 
 /// A report shows this many characters of a string among a server's fields.
 const MAX_SHOWN_CHARS: usize = 24;
+const MAX_TRACEBACK_LINES: usize = 12;
 
 const SAME_STEP_ADVICE: &str =
     "It should answer a request or a proposal in the step in which it arrives, and in no other.";
@@ -101,7 +103,17 @@ impl Core {
     /// Sends `start` or an input, and appends the effects in the answer to `out`.
     fn advance(&mut self, line: &Line, input: Option<&Input>, out: &mut Vec<Effect>) {
         self.fields = OnceCell::new();
-        let (exchange, answer) = self.ask(line).unwrap_or_else(|breach| self.fail(breach, line));
+        let (exchange, mut answer) = self.ask(line).unwrap_or_else(|breach| {
+            if breach.is_about_format()
+                && let Some(exception) = python::trace_types(&self.incarnation, line)
+            {
+                raise(exception, input);
+            }
+            self.fail(breach, line)
+        });
+        if answer.error.as_ref().is_some_and(python::may_be_about_type) {
+            answer.error = python::trace_types(&self.incarnation, line).or(answer.error);
+        }
         let exchange = Rc::new(exchange);
         self.incarnation.history.push(exchange.clone());
 
@@ -121,7 +133,11 @@ impl Core {
             matches!(effect, wire::Effect::Accept { .. } | wire::Effect::Refuse { .. })
         };
         if matches!(line, Line::Propose { .. }) && !answer.effects.iter().any(is_answer) {
-            let sentence = "The core answered `propose` with neither `accept` nor `refuse`.";
+            let sentence = if external::is_python() {
+                "`on_propose` appended neither `Accept` nor `Refuse` to `out`."
+            } else {
+                "The core answered `propose` with neither `accept` nor `refuse`."
+            };
             self.fail(exchange.breach(sentence.to_owned(), SAME_STEP_ADVICE), line);
         }
 
@@ -227,8 +243,14 @@ impl Core {
             self.log.last_index(),
             self.log.last_term()
         );
-        let expected = "It should start with the saved log and snapshot, and write every change to \
-                        its log in the same step (`write_log`), even in lab 2B.";
+        let expected = if external::is_python() {
+            "It should change its log only with `self.log.replace_from`, and never through \
+             `self.log.entries`. From lab 2C on, `persist` must write every change, and `recover` \
+             must restore the saved log and snapshot."
+        } else {
+            "It should start with the saved log and snapshot, and write every change to its log in \
+             the same step (`write_log`), even in lab 2B."
+        };
         let loses_data = self.durability == Durability::Real;
         let mut ending = exchange.breach(sentence, expected).into_ending();
         if let Ending::Expectation(expectation) = &mut ending {
@@ -250,11 +272,10 @@ impl Core {
 
         // The server needs a new instance if it has none in this process, or if the line would
         // change one that it shares with a copy.
+        let is_query = matches!(line, Line::Inspect | Line::Show);
         let current = self.instance.take().filter(|instance| instance.process_id == process.id);
         let instance = match current {
-            Some(instance) if Rc::strong_count(&instance) == 1 || matches!(line, Line::Inspect) => {
-                instance
-            }
+            Some(instance) if Rc::strong_count(&instance) == 1 || is_query => instance,
             original => self.copy_instance(&mut process, original.as_deref())?,
         };
 
@@ -286,8 +307,8 @@ impl Core {
         Ok(Rc::new(Instance { process_id: process.id, id }))
     }
 
-    fn inspect(&self) -> Result<Value, Breach> {
-        let (exchange, answer) = self.ask(&Line::Inspect)?;
+    fn inspect(&self, line: &Line) -> Result<Value, Breach> {
+        let (exchange, answer) = self.ask(line)?;
         answer.fields.ok_or_else(|| exchange.missing_field("fields"))
     }
 }
@@ -302,11 +323,14 @@ struct Misplaced {
 /// Ends the run as the same stub or panic would in Rust.
 fn raise(exception: Exception, input: Option<&Input>) -> ! {
     let mut message = exchange::excerpt(&exception.message);
-    let place = exchange::excerpt(exception.location.as_deref().unwrap_or("unknown"));
+    let mut place = exchange::excerpt(exception.location.as_deref().unwrap_or("unknown"));
     if exception.not_implemented {
         std::panic::resume_unwind(Box::new(NotImplemented { what: message, place }));
     }
 
+    for line in exception.traceback.iter().take(MAX_TRACEBACK_LINES) {
+        place += &format!("\n{}", exchange::excerpt(line));
+    }
     if let Some(input) = input {
         message += &format!(", while handling {input}");
     }
@@ -318,7 +342,7 @@ impl AnyCore for Core {
     fn step(&mut self, input: &Input, out: &mut Vec<Effect>) {
         // No test of lab 2 needs a reaction to the inputs that the protocol leaves out.
         if let Some(line) = Line::input(input) {
-            labrpc::inspect(Some(input), self);
+            labrpc::inspect(Some(&ShownInput { input, line: &line }), self);
             self.advance(&line, Some(input), out);
             labrpc::inspect(None, self);
         }
@@ -348,7 +372,7 @@ impl ExternalCore for Core {
 
     fn fingerprint(&self) -> &str {
         // The keys of a `Value` are sorted.
-        self.fields.get_or_init(|| match self.inspect() {
+        self.fields.get_or_init(|| match self.inspect(&Line::Inspect) {
             Ok(fields) => fields.to_string(),
             Err(breach) => breach.end_run(),
         })
@@ -366,8 +390,25 @@ impl fmt::Debug for Core {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Show no fields after a breach, instead of ending the run. A run that is repeated for its
         // report must end in the same way as the original.
-        let fields = self.inspect().unwrap_or(Value::Null);
+        let line = if external::is_python() { Line::Show } else { Line::Inspect };
+        let fields = self.inspect(&line).unwrap_or(Value::Null);
         write!(out, "Core {:?}", DebugJson(&fields))
+    }
+}
+
+/// Formats an input in the notation of the core's language.
+struct ShownInput<'a> {
+    input: &'a Input,
+    line: &'a Line,
+}
+
+impl fmt::Debug for ShownInput<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if external::is_python() {
+            out.write_str(&python::notation(&self.line.to_json()))
+        } else {
+            write!(out, "{:?}", self.input)
+        }
     }
 }
 
@@ -389,7 +430,9 @@ impl fmt::Debug for DebugJson<'_> {
                 }
                 map.finish()
             }
-            Value::String(text) if text.len() > MAX_SHOWN_CHARS => {
+            // Python has already formatted each field.
+            Value::String(text) if external::is_python() => out.write_str(text),
+            Value::String(text) if text.chars().count() > MAX_SHOWN_CHARS => {
                 write!(out, "{:?}…", String::from_iter(text.chars().take(MAX_SHOWN_CHARS)))
             }
             other => write!(out, "{other}"),

@@ -7,6 +7,7 @@
 use crate::answers::{self, MAX_QUOTE_BYTES, Parsed};
 use crate::monitor::{Hang, MAX_ERROR_BYTES};
 use crate::process::{MAX_LINE_BYTES, NoAnswer, Process};
+use crate::python;
 use crate::wire::{Answer, Line, VERSION, line_type};
 use raft::core::Server;
 use scenario::Ending;
@@ -78,11 +79,20 @@ impl Breach {
 
     /// Converts the breach into the run's ending. If the machine may be at fault and this is the
     /// first attempt, abandons the run instead, so that it is retried.
-    pub(crate) fn into_ending(self) -> Ending {
+    pub(crate) fn into_ending(mut self) -> Ending {
         if self.may_be_machine_fault && !external::is_retry() {
             external::give_up(self.sentence);
         }
+        if external::is_python() && !self.is_about_format() {
+            self.quotes =
+                self.quotes.into_iter().map(|quote| quote.map(python::notation)).collect();
+        }
         external::breach(self.sentence, self.advice, &self.quotes)
+    }
+
+    /// Returns whether the answer could not be understood.
+    pub(crate) fn is_about_format(&self) -> bool {
+        self.advice == FORMAT_ADVICE
     }
 
     /// Names the server that the line was about.
@@ -135,6 +145,9 @@ pub(crate) fn start_process() -> Result<Process, Breach> {
 fn greet(process: &mut Process) -> Result<(), Breach> {
     let (exchange, answer) = ask(process, None, Line::Hello { version: VERSION }.to_json())?;
     process.can_copy = answer.can_copy;
+    if answer.is_python_kit {
+        external::use_python();
+    }
     match answer.version {
         Some(VERSION) => Ok(()),
         Some(other) => Err(exchange.breach(
@@ -217,6 +230,10 @@ fn unanswered(line: &str, bytes: &[u8], reason: NoAnswer) -> Breach {
         NoAnswer::Stopped(Hang::Loop) => (
             "used up its CPU time".to_owned(),
             "A step should take microseconds. The core may be in an endless loop.",
+        ),
+        NoAnswer::Stopped(Hang::Asleep) if external::is_python() && bytes.is_empty() => (
+            "went to sleep".to_owned(),
+            "It should never sleep or wait for a lock. To act later, append a `SetTimer`.",
         ),
         NoAnswer::Stopped(Hang::Asleep) => (
             "went to sleep".to_owned(),

@@ -6,6 +6,7 @@
 //! - `exchange`, `answers`: one line and its answer, and the report if that goes wrong
 //! - `core`: a server in the program, which tests use like a core in Rust
 //! - `audit`: replays servers alone, to detect shared state and other nondeterminism
+//! - `python`: notation, wrong types and warnings for the kit's core in Python
 //!
 //! Decision: one process holds all servers of a test, because starting Python takes longer than
 //! most runs, and Go and Java cannot fork. The price is that servers can share state, which the
@@ -21,6 +22,7 @@ mod exchange;
 mod family;
 mod monitor;
 mod process;
+mod python;
 mod wire;
 
 use raft::core::{Config, Effect, Saved, Server};
@@ -33,6 +35,9 @@ pub fn install() {
         monitor::start();
         scenario::external::install(|run| {
             core::release_process();
+            if run.has_failed && scenario::external::is_python() {
+                scenario::external::warn_once(python::warnings);
+            }
             audit::review(run)
         });
         raft::isolated_core::use_external_cores(start);

@@ -106,6 +106,8 @@ impl Watch {
                 return Some(status);
             }
             // Poll without sleeping, because the simulation does not let a run's thread sleep.
+            // The monitor limits this wait, which is not a loop in the student's code.
+            labrpc_sim::report_progress();
             std::thread::yield_now();
         }
     }

@@ -40,6 +40,10 @@ pub(crate) enum Line {
     Copy { original: u64 },
     Inspect,
     Stop,
+    // Only the kit's core in Python gets the following lines.
+    Show,
+    TraceTypes,
+    Lint,
 }
 
 /// A line from the program. Unknown fields are refused, or a misspelled one would count as absent.
@@ -49,6 +53,11 @@ pub(crate) struct Answer {
     pub(crate) version: Option<u64>,
     #[serde(default)]
     pub(crate) can_copy: bool,
+    /// Whether the program is the kit's `serve.py`.
+    #[serde(default)]
+    pub(crate) is_python_kit: bool,
+    #[serde(default)]
+    pub(crate) warnings: Vec<String>,
     #[serde(default, deserialize_with = "null_as_empty")]
     pub(crate) effects: Vec<Effect>,
     pub(crate) state: Option<State>,
@@ -62,6 +71,8 @@ pub(crate) struct Answer {
 pub(crate) struct Exception {
     pub(crate) message: String,
     pub(crate) location: Option<String>,
+    #[serde(default, deserialize_with = "null_as_empty")]
+    pub(crate) traceback: Vec<String>,
     #[serde(default)]
     pub(crate) not_implemented: bool,
 }

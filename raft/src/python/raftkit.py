@@ -31,23 +31,23 @@ class Timer(str, Enum):
 
 @dataclass
 class Config:
-    """Timing and limits. All servers have the same."""
+    """Timing and limits. All servers have the same. The defaults are for unit tests."""
 
     voters: list[Server]
-    election_timeout_min: int
-    election_timeout_max: int
+    election_timeout_min: int = 300
+    election_timeout_max: int = 600
     # The interval between a leader's heartbeats.
-    heartbeat: int
+    heartbeat: int = 50
     # A leader steps down if no quorum has replied for this long (thesis §6.2).
-    quorum_check: int
+    quorum_check: int = 600
     # False in lab 2A, where a leader sends only heartbeats.
-    replicate: bool
+    replicate: bool = True
     # False in labs 2A and 2B, where every change is durable at once.
-    has_disk: bool
+    has_disk: bool = False
     # The maximum number of entries in an AppendEntries message.
-    max_entries: int
+    max_entries: int = 64
     # The maximum number of snapshot bytes in an InstallSnapshot message.
-    max_chunk: int
+    max_chunk: int = 512
 
 
 @dataclass

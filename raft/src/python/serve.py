@@ -1,27 +1,27 @@
 """Runs the core in raft.py for the tests. This file belongs to the kit.
 
-It speaks the protocol in labs/book/src/core-protocol.md on standard input and output.
+It speaks the protocol in labs/book/src/core-protocol.md on standard input and output. After a
+failure, the kit sends it three more types of lines: `show`, `trace_types` and `lint`.
 """
 
 import gc
 import io
 import json
 import os
-import pickle
 import signal
 import sys
 from binascii import a2b_base64, b2a_base64
-from collections import deque
-from enum import Enum
-from types import FrameType
+from types import FrameType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 if sys.version_info < (3, 10):  # noqa: UP036
     sys.exit(f"lab 2 needs Python 3.10 or later, but {sys.executable} is {sys.version}")
 
 import raftkit as kit
+from kit_fields import copy, describe_fields
 
 if TYPE_CHECKING:
+    from kit_checks import TypeTracer
     from raft import Raft
 
 Json = dict[str, Any]
@@ -30,10 +30,6 @@ VERSION = 1
 STUDENT_FILE = "raft.py"
 # Where reports say that the files are, also in the grader.
 FOLDER = "raft/src/python"
-# Fields with this prefix do not affect what a core does, so explorations ignore them.
-IGNORED_PREFIX = "debug_"
-CONSTANT_FIELDS = {"config", "membership"}
-PLAIN_TYPES = {int, bool, str, type(None)}
 LOOP_CHECK_SECONDS = 0.2
 
 TIMERS = {timer.value: timer for timer in kit.Timer}
@@ -119,62 +115,25 @@ def to_json(value: object) -> object:
         return b2a_base64(value, newline=False).decode()
     if isinstance(value, (kit.Entry, kit.Conflict, kit.Snap)):
         return vars(value)
-    if type(value) is kit.VoteArgs:
-        raise TypeError("cannot send a plain VoteArgs; send a Vote or a PreVote")
     raise TypeError(f"an effect contains {value!r}, which is not a type that effects can have")
 
 
-def describe(value: Any) -> object:
-    """Convert any field to JSON, so that equal values give equal results."""
-    kind = type(value)
-    if kind in PLAIN_TYPES:
-        return value
-    if isinstance(value, Enum):
-        return value.name
-    if isinstance(value, (list, tuple, deque)):
-        return [describe(item) for item in value]
-    if isinstance(value, (set, frozenset)):
-        return sorted(map(describe, value), key=repr)
-    if isinstance(value, dict):
-        return {str(key): describe(item) for key, item in value.items()}
-    if isinstance(value, (bytes, bytearray)):
-        return to_json(value)
-    # The text of a function contains an address.
-    if callable(value):
-        return kind.__name__
-
-    if hasattr(value, "__dict__"):
-        fields = vars(value)
-    elif hasattr(kind, "__slots__"):
-        fields = {name: getattr(value, name, None) for name in kind.__slots__}
-    else:
-        return repr(value)
-    return {
-        name: item if type(item) in PLAIN_TYPES else describe(item)
-        for name, item in fields.items()
-        if not name.startswith(IGNORED_PREFIX) and name not in CONSTANT_FIELDS
-    }
-
-
-def describe_error(error: BaseException) -> Json:
-    """Return an exception, with the last line of the student's file that it passed through."""
-    location = None
-    traceback = error.__traceback__
-    while traceback:
-        if os.path.basename(traceback.tb_frame.f_code.co_filename) == STUDENT_FILE:
-            location = f"{FOLDER}/{STUDENT_FILE}:{traceback.tb_lineno}"
-        traceback = traceback.tb_next
-    if isinstance(error, SyntaxError) and location is None:
-        location = f"{FOLDER}/{os.path.basename(error.filename or '')}:{error.lineno}"
-
-    if isinstance(error, NotImplementedError):
-        return {"message": str(error), "location": location, "not_implemented": True}
-    if isinstance(error, AssertionError) and error.args:
-        return {"message": str(error), "location": location}
-    return {"message": f"{type(error).__name__}: {error}".rstrip(": "), "location": location}
+def remove_repeated_handlers() -> None:
+    """All servers share the loggers, so a handler that each one adds would repeat every line."""
+    if logging := sys.modules.get("logging"):
+        for logger in [logging.root, *logging.root.manager.loggerDict.values()]:
+            if len(getattr(logger, "handlers", [])) > 1:
+                logger.handlers = list({repr(each): each for each in logger.handlers}.values())
 
 
 # ---- The program ---------------------------------------------------------------------------------
+
+
+def checks() -> ModuleType:
+    """Import the checks only after a failure, because that takes longer than most runs."""
+    import kit_checks
+
+    return kit_checks
 
 
 class Program:
@@ -184,22 +143,30 @@ class Program:
         self.cores: dict[int, Raft] = {}
         self.lines_read = 0
         self.lines_at_last_check = 0
+        self.tracer: TypeTracer | None = None
 
     def answer(self, line: Json) -> Json:
         kind = line["type"]
         if kind == "hello":
-            return {"version": VERSION, "can_copy": True}
+            return {"version": VERSION, "can_copy": True, "is_python_kit": True}
         if kind == "stop":
             self.cores.pop(line["id"], None)
             return {}
         if kind == "copy":
-            # If a field cannot be pickled, the kit replays the server's lines instead.
-            self.cores[line["id"]] = pickle.loads(pickle.dumps(self.cores[line["original"]]))
+            self.cores[line["id"]] = copy(self.cores[line["original"]])
             return {}
-        if kind == "inspect":
-            return {"fields": describe(self.cores[line["id"]])}
+        if kind in ("inspect", "show"):
+            return {"fields": describe_fields(self.cores[line["id"]], brief=kind == "show")}
+        if kind == "lint":
+            return {"warnings": checks().warnings()}
+        if kind == "trace_types":
+            self.tracer = checks().TypeTracer()
+            return {}
 
         out: list[kit.Effect] = []
+        if self.tracer:
+            self.tracer.begin_step(out)
+            sys.settrace(self.tracer)
         core = self.start(line, out) if kind == "start" else self.step(line, out)
         state = {
             "term": core.term,
@@ -220,6 +187,7 @@ class Program:
         config = kit.Config(**line["config"])
         core = dispatch.start(line["me"], config, read_saved(line["saved"]), out)
         self.cores[line["id"]] = core
+        remove_repeated_handlers()
         return core
 
     def step(self, line: Json, out: list[kit.Effect]) -> "Raft":
@@ -271,7 +239,8 @@ def main() -> None:
     # What the student's code prints becomes part of the answer, and what it reads is empty.
     lines, answers = sys.stdin.buffer, sys.stdout.buffer
     sys.stdin = io.StringIO()
-    sys.stdout = sys.stderr = printed = io.StringIO()
+    printed = io.BytesIO()
+    sys.stdout = sys.stderr = io.TextIOWrapper(printed, "utf-8", "replace", "", write_through=True)
     decode = json.JSONDecoder().raw_decode
     encode = json.JSONEncoder(default=to_json, separators=(",", ":"), check_circular=False).encode
 
@@ -280,9 +249,12 @@ def main() -> None:
         try:
             text = encode(program.answer(decode(line.decode())[0]))
         except BaseException as error:  # noqa: BLE001
-            text = encode({"error": describe_error(error)})
+            text = encode({"error": checks().describe_error(error)})
+        if program.tracer:
+            sys.settrace(None)
+            text = encode({"error": program.tracer.explain(json.loads(text).get("error"))})
         if printed.tell():
-            output = printed.getvalue().encode(errors="replace").decode()
+            output = printed.getvalue().decode(errors="replace")
             text = encode({**json.loads(text), "printed": output})
             printed.seek(0)
             printed.truncate()

@@ -107,9 +107,18 @@ pub(crate) fn scenario(name: &'static str, source: &'static str, preset: &str) -
         Err(Some(reason)) => {
             let message =
                 format!("The core has more states than an exploration can cover: {reason}.");
-            let advice = "It should have fewer states. A value that grows with every input, such \
-                          as a call counter, makes every state unique; wrap it in `Uncompared`.";
-            failed_exploration(name, &bounds, message, advice)
+            let remedy = if scenario::external::is_python() {
+                "start its name with `debug_`"
+            } else if scenario::external::is_active() {
+                "leave it out of `fields`"
+            } else {
+                "wrap it in `Uncompared`"
+            };
+            let advice = format!(
+                "It should have fewer states. A value that grows with every input, such as a call \
+                 counter, makes every state unique; {remedy}."
+            );
+            failed_exploration(name, &bounds, message, &advice)
         }
         Err(None) => failed_exploration(
             name,

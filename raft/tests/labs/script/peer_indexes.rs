@@ -17,13 +17,21 @@ pub(crate) type PeerIndexes = BTreeMap<&'static str, BTreeMap<String, Index>>;
 pub(crate) fn find_peer_indexes(core: &dyn Debug) -> PeerIndexes {
     let mut indexes = PeerIndexes::new();
     for_each_number(&format!("{core:?}"), |names, number| {
-        let server = names.iter().rev().find(|name| name.parse::<Server>().is_ok());
+        let server = names.iter().rev().find_map(|name| parse_server(name));
         let index = names.iter().rev().find_map(|name| figure_2_name(name));
         if let (Some(server), Some(index)) = (server, index) {
-            indexes.entry(index).or_default().insert((*server).to_owned(), number);
+            indexes.entry(index).or_default().insert(server.to_string(), number);
         }
     });
     indexes
+}
+
+/// An external core's servers are numbers. In Rust, a number could be a position instead.
+fn parse_server(name: &str) -> Option<Server> {
+    match name.parse() {
+        Ok(number) if scenario::external::is_active() => Some(Server(number)),
+        _ => name.parse().ok(),
+    }
 }
 
 fn figure_2_name(name: &str) -> Option<&'static str> {
@@ -56,7 +64,7 @@ fn for_each_number(text: &str, mut visit: impl FnMut(&[&str], u64)) {
 
         let word = text[start..offset].trim();
         match c {
-            ':' => *names.last_mut().expect("there is an open bracket") = word,
+            ':' | '=' => *names.last_mut().expect("there is an open bracket") = word,
             '{' | '(' | '[' => names.push(""),
             ',' | '}' | ')' | ']' => {
                 if let Ok(number) = word.parse() {
