@@ -9,6 +9,7 @@ use labs::files::Files;
 use labs::student_files::{self, PYTHON_CORE, StudentFiles};
 use mutants::sharing::parse_manifest;
 use scenario::external;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use toml_edit::{Array, value};
 
@@ -19,11 +20,12 @@ pub const OPTIONS: [&str; 2] = ["-S", "-B"];
 /// The last part in Python. Later ones need a Raft in Rust.
 pub const LAST_PART: &str = "lab2d";
 
-pub(crate) const CHAPTER: &str = "labs/book/src/python.md";
 const CONFIG: &str = ".cargo/config.toml";
 const RAFT_MANIFEST: &str = "raft/Cargo.toml";
 const NOTICE: &str =
-    "You write this part in Python. [Lab 2 in Python](python.md) says how to read this chapter.";
+    "You write this part in Python. [Lab 2 in Python](python.md) describes the files and tools.";
+/// The passages that differ in Python. They are kept apart, so that the pages stay plain Markdown.
+const PASSAGES: &str = include_str!("python_pages.toml");
 /// The Python files that take the place of these Rust files in the book.
 const COUNTERPARTS: [(&[&str], &str); 3] = [
     (&["election", "replication", "persistence", "snapshot"], PYTHON_CORE),
@@ -135,6 +137,21 @@ pub fn configure(files: &mut Files) -> anyhow::Result<StudentFiles> {
     Ok(list)
 }
 
+/// Returns the passages to replace in each page or file of hints: the old text and the new one.
+#[doc(hidden)]
+pub fn passages() -> anyhow::Result<BTreeMap<String, Vec<[String; 2]>>> {
+    Ok(toml_edit::de::from_str(PASSAGES)?)
+}
+
+/// Finds a passage, in which `[…]` stands for any text.
+#[doc(hidden)]
+pub fn find_passage(page: &str, passage: &str) -> Option<Range<usize>> {
+    let (head, tail) = passage.split_once("[…]").unwrap_or((passage, ""));
+    let start = page.find(head)?;
+    let middle = start + head.len();
+    Some(start..middle + page[middle..].find(tail)? + tail.len())
+}
+
 /// Makes the book refer to the Python files.
 pub(crate) fn convert_handouts(files: &mut Files, list: &StudentFiles) -> anyhow::Result<()> {
     // Add a notice below the title of each chapter that is about Python.
@@ -154,13 +171,16 @@ pub(crate) fn convert_handouts(files: &mut Files, list: &StudentFiles) -> anyhow
         Some(format!("{before}election.rs:{number}{}", after.trim_start_matches(char::is_numeric)))
     })?;
 
-    // Replace the paths of the Rust files.
-    let is_handout = |path: &str| {
-        (path.starts_with("labs/book/src/") && path.ends_with(".md") && path != CHAPTER)
-            || path.starts_with("labs/hints/lab2")
-    };
-    for (_, bytes) in files.iter_mut().filter(|(path, _)| is_handout(path)) {
-        let mut page = String::from_utf8_lossy(bytes).into_owned();
+    // Replace the passages about Rust, and the paths of the Rust files.
+    for (path, passages) in passages()? {
+        let Some(bytes) = files.get_mut(&path) else { continue };
+        let mut page = String::from_utf8_lossy(bytes).replace("\r\n", "\n");
+        for [old, new] in passages {
+            // An instructor may have rewritten the passage.
+            if let Some(range) = find_passage(&page, &old) {
+                page.replace_range(range, &new);
+            }
+        }
         for (names, counterpart) in COUNTERPARTS {
             for name in names {
                 page = page.replace(&format!("{}{name}.rs", student_files::CORE_DIR), counterpart);

@@ -78,6 +78,21 @@ fn progress_and_the_book_name_the_python_file() -> anyhow::Result<()> {
 }
 
 #[test]
+fn the_pages_and_hints_of_lab_2_speak_python() -> anyhow::Result<()> {
+    let files = starter(Style::Python, None, None)?;
+    for (path, passages) in python::passages()? {
+        let original = std::fs::read_to_string(course_root().join(&path))?;
+        for [old, _] in passages {
+            assert!(python::find_passage(&original, &old).is_some(), "{path} lacks: {old}");
+        }
+        for rust in ["::", "```rust", "Uncompared", "vote_args", "`round`", ": true`"] {
+            assert!(!text(&files, &path).contains(rust), "{path} has {rust}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
 fn a_misplaced_marker_is_an_error() {
     for source in [
         "class Raft:\n    # region lab2a: task\n    x = 1\n",
