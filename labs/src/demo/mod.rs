@@ -20,6 +20,7 @@ use crate::cli::DemoArguments;
 use crate::error::CliError;
 use crate::suggest;
 use anyhow::{Context, anyhow, bail};
+use raftlab_cargo::Layout;
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -115,9 +116,12 @@ fn render_pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> 
 /// Prints the list of demos.
 fn list() -> Result<ExitCode, CliError> {
     println!("Raft scenarios, each played by both a faulty and a correct implementation:\n");
+    let has_only_lab2 = Layout::of(raftlab_cargo::workspace_root()) == Layout::Prebuilt;
     for files in &STORIES {
         let story = Story::parse(files.script)?;
-        println!("  {:<17}{}", files.name, story.title);
+        if !has_only_lab2 || story.lab.starts_with("lab2") {
+            println!("  {:<17}{}", files.name, story.title);
+        }
     }
     println!("\nPlay one with: cargo labs demo figure8");
     Ok(ExitCode::SUCCESS)

@@ -22,7 +22,7 @@ pub const VENDOR_DIR: &str = "vendor/";
 /// The format version that this code reads and writes.
 const FORMAT_VERSION: i64 = 1;
 const HEADER: &str = "\
-# The files of this starter as it was handed out. `cargo labs upgrade` uses this record to find your changes, and
+# The files of this starter as it was handed out. An upgrade uses this record to find your changes, and
 # rewrites it. Do not edit it.
 
 ";

@@ -53,6 +53,15 @@ fn only_released_solutions_are_included() -> anyhow::Result<()> {
 }
 
 #[test]
+fn withheld_parts_have_no_tables() -> anyhow::Result<()> {
+    for (through, parts) in [(None, 4), (Some("lab2a"), 1)] {
+        let program = text(&starter(Style::Python, through, None)?, "raft/tests/labs/lib.rs");
+        assert_eq!(program.matches("dimensions::").count(), parts, "{program}");
+    }
+    Ok(())
+}
+
+#[test]
 fn later_labs_need_the_released_raft() -> anyhow::Result<()> {
     let last_part = |solved| {
         let list = StudentFiles::parse(&text(&starter(Style::Python, None, solved)?, PATH))?;
