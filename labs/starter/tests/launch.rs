@@ -48,8 +48,8 @@ const LABS: &str = r#"fn main() {
 
 /// Returns a workspace with the real aliases, whose commands compile in a second.
 fn small_workspace() -> Files {
-    let sources =
-        ["lib.rs", "error.rs", "json.rs"].map(|file| format!("tracecheck/cargo/src/{file}"));
+    let sources = ["lib.rs", "error.rs", "json.rs", "layout.rs"]
+        .map(|file| format!("tracecheck/cargo/src/{file}"));
     let paths = [".cargo/config.toml", "labs/launch/src/main.rs"].map(str::to_owned);
     let mut files =
         labs::files::read(course_root(), paths.into_iter().chain(sources)).expect("they exist");
