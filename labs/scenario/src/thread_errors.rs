@@ -74,9 +74,6 @@ pub fn describe_abort(abort: Abort) -> String {
             let (description, _remedy) = describe_misuse(misuse);
             format!("{description}{location}")
         }
-        Abort::Panic { message, .. } if crate::external::is_python() => {
-            format!("failed: {message}")
-        }
         Abort::Panic { message, .. } => format!("panicked: {message}"),
         Abort::Deadlock(message) | Abort::Livelock(message) | Abort::TimeUp(message) => message,
     }

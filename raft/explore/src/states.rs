@@ -560,7 +560,12 @@ fn spend(row: &mut [u32], budget: Budget) {
 }
 
 fn panic_violation(abort: scenario::Abort) -> PropertyViolation {
-    let message = scenario::describe_abort(abort);
+    let message = match abort {
+        scenario::Abort::Panic { message, .. } if scenario::external::is_python() => {
+            format!("failed: {message}")
+        }
+        abort => scenario::describe_abort(abort),
+    };
     PropertyViolation {
         property: "no panic",
         source: "the handout",

@@ -10,8 +10,8 @@
 use crate::audit::{self, Incarnation};
 use crate::exchange::{self, Breach, Exchange, ask};
 use crate::process::{self, Process};
-use crate::python;
 use crate::wire::{self, Answer, Exception, Line};
+use crate::{notation, python};
 use labrpc::NotImplemented;
 use labrpc::schema::Node;
 use raft::core::{
@@ -405,7 +405,7 @@ struct ShownInput<'a> {
 impl fmt::Debug for ShownInput<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         if external::is_python() {
-            out.write_str(&python::notation(&self.line.to_json()))
+            out.write_str(&notation::to_python(&self.line.to_json()))
         } else {
             write!(out, "{:?}", self.input)
         }

@@ -6,8 +6,8 @@
 
 use crate::answers::{self, MAX_QUOTE_BYTES, Parsed};
 use crate::monitor::{Hang, MAX_ERROR_BYTES};
+use crate::notation;
 use crate::process::{MAX_LINE_BYTES, NoAnswer, Process};
-use crate::python;
 use crate::wire::{Answer, Line, VERSION, line_type};
 use raft::core::Server;
 use scenario::Ending;
@@ -85,7 +85,7 @@ impl Breach {
         }
         if external::is_python() && !self.is_about_format() {
             self.quotes =
-                self.quotes.into_iter().map(|quote| quote.map(python::notation)).collect();
+                self.quotes.into_iter().map(|quote| quote.map(notation::to_python)).collect();
         }
         external::breach(self.sentence, self.advice, &self.quotes)
     }

@@ -6,7 +6,7 @@
 //! - `exchange`, `answers`: one line and its answer, and the report if that goes wrong
 //! - `core`: a server in the program, which tests use like a core in Rust
 //! - `audit`: replays servers alone, to detect shared state and other nondeterminism
-//! - `python`: notation, wrong types and warnings for the kit's core in Python
+//! - `python`, `notation`: what reports add for the kit's core in Python
 //!
 //! Decision: one process holds all servers of a test, because starting Python takes longer than
 //! most runs, and Go and Java cannot fork. The price is that servers can share state, which the
@@ -21,6 +21,7 @@ mod core;
 mod exchange;
 mod family;
 mod monitor;
+mod notation;
 mod process;
 mod python;
 mod wire;

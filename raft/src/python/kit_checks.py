@@ -8,6 +8,7 @@ import linecache
 import os
 from collections.abc import Iterator
 from difflib import get_close_matches
+from textwrap import shorten
 from traceback import walk_stack, walk_tb
 from types import FrameType, UnionType
 from typing import Any, NamedTuple, get_args, get_origin
@@ -116,7 +117,7 @@ def type_errors(subject: str, value: Any, kind: Any) -> Iterator[str]:
         expected = str(kind).replace("raftkit.", "") if get_args(kind) else kind.__name__
         if type(value) is int and has_type(0, kind):
             expected += ", and not negative"
-        yield f"{subject} {describe(value)[:100]}, but the expected type is {expected}"
+        yield f"{subject} {shorten(describe(value), 100, placeholder=' …')}, but the expected type is {expected}"
     elif get_origin(kind) in (list, set, dict):
         for item in value.values() if isinstance(value, dict) else value:
             yield from type_errors(f"an item of {subject}", item, get_args(kind)[-1])
@@ -199,7 +200,7 @@ class TypeTracer:
 
 
 def warnings() -> list[str]:
-    """Return the suspicious lines of raft.py, without running it."""
+    """Return the suspicious lines of raft.py, such as `self.voet = 2`, without running it."""
     nodes = list(ast.walk(ast.parse("".join(linecache.getlines(os.path.join(HERE, "raft.py"))))))
     attributes = [node for node in nodes if isinstance(node, ast.Attribute)]
     read = {node.attr for node in attributes if isinstance(node.ctx, ast.Load)}
@@ -215,7 +216,7 @@ def warnings() -> list[str]:
     }
     effects = {"self.election_timer", *(kind.__name__ for kind in kit.Effect.__subclasses__())}
 
-    def check(node: ast.AST, variables: set[str]) -> Iterator[str]:
+    def check(node: ast.AST, variables: set[str], parameters: set[str]) -> Iterator[str]:
         match node:
             case ast.Expr(ast.Call(callee)) if ast.unparse(callee) in effects:
                 yield "creates an effect, but does not append it to `out`"
@@ -228,9 +229,9 @@ def warnings() -> list[str]:
             case ast.Assign([ast.Name(name)]) if name in fields - variables:
                 yield f"sets a local variable that is never read, and not the field `{name}`"
             case ast.Assign([ast.Attribute(attr=name)]) if name not in read | fields:
-                if not name.startswith("debug_"):
-                    for similar in get_close_matches(name, fields, 1):
-                        yield f"sets `{name}`, which is never read; did you mean `{similar}`?"
+                similar = get_close_matches(name, fields) or sorted(fields & set(name.split("_")))
+                if similar and not name.startswith("debug_"):
+                    yield f"sets `{name}`, which is never read; did you mean `{similar[0]}`?"
             case ast.Assign([ast.Attribute(attr="role")], ast.Constant(str())) | ast.Compare(
                 ast.Attribute(attr="role"), _, [ast.Constant(str())]
             ):
@@ -241,6 +242,8 @@ def warnings() -> list[str]:
                 [ast.Attribute() | ast.BinOp()],
             ):
                 yield "compares numbers with `is`, which fails for large ones; use `==`"
+            case ast.Assign([ast.Attribute(attr="vote" | "leader")], ast.Constant(0)):
+                yield "names server 0; write None for no server"
             case ast.Assign(value=ast.UnaryOp(ast.UAdd())):
                 yield "has `=+`, which only assigns; did you mean `+=`?"
             case ast.BoolOp(ast.Or(), [ast.Compare(), ast.Attribute(ast.Name("Role"))]):
@@ -261,7 +264,7 @@ def warnings() -> list[str]:
         variables = {node.id for node in names if isinstance(node.ctx, ast.Load)}
         parameters = {parameter.arg for parameter in function.args.args}
         for node in body:
-            for problem in check(node, variables):
+            for problem in check(node, variables, parameters):
                 source = Place("raft.py", node.lineno, function.name).source()
                 found.append(f"{FOLDER}/raft.py:{node.lineno}: `{source}` {problem}")
     return found

@@ -31,6 +31,7 @@ STUDENT_FILE = "raft.py"
 # Where reports say that the files are, also in the grader.
 FOLDER = "raft/src/python"
 LOOP_CHECK_SECONDS = 0.2
+STOPS_PER_COLLECTION = 200
 
 TIMERS = {timer.value: timer for timer in kit.Timer}
 TYPES = {
@@ -141,6 +142,7 @@ class Program:
 
     def __init__(self) -> None:
         self.cores: dict[int, Raft] = {}
+        self.stops = 0
         self.lines_read = 0
         self.lines_at_last_check = 0
         self.tracer: TypeTracer | None = None
@@ -151,6 +153,10 @@ class Program:
             return {"version": VERSION, "can_copy": True, "is_python_kit": True}
         if kind == "stop":
             self.cores.pop(line["id"], None)
+            # A server with a cycle of references keeps its files open until it is collected.
+            self.stops += 1
+            if self.stops % STOPS_PER_COLLECTION == 0:
+                gc.collect(0)
             return {}
         if kind == "copy":
             self.cores[line["id"]] = copy(self.cores[line["original"]])
@@ -263,4 +269,8 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    finally:
+        # Otherwise, the traceback of a crash in this file would be lost.
+        sys.stderr = sys.__stderr__
