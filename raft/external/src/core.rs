@@ -134,7 +134,7 @@ impl Core {
         };
         if matches!(line, Line::Propose { .. }) && !answer.effects.iter().any(is_answer) {
             let sentence = if external::is_python() {
-                "`on_propose` appended neither `Accept` nor `Refuse` to `out`."
+                "For a proposal, the core appended neither `Accept` nor `Refuse` to `out`."
             } else {
                 "The core answered `propose` with neither `accept` nor `refuse`."
             };
