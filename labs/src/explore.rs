@@ -6,6 +6,7 @@
 use crate::cli::{ExploreArguments, Format};
 use crate::error::CliError;
 use crate::layout::{paragraph, row};
+use crate::student_files::StudentFiles;
 use crate::targets::{Binary, Workspace};
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 use scenario::ExplorationProgress;
@@ -25,7 +26,11 @@ const INCOMPLETE_EXIT_CODE: u8 = 3;
 
 /// Runs the command.
 pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
-    let (program, presets) = build_explorer()?;
+    let (program, mut presets) = build_explorer()?;
+    if scenario::external::command().is_some() {
+        let list = StudentFiles::load(&Workspace::current()?.root)?;
+        presets.retain(|preset| is_in_course(&preset.bounds, &list));
+    }
     if arguments.list {
         print!("{}", list(&presets));
         return Ok(ExitCode::SUCCESS);
@@ -63,6 +68,13 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     } else {
         ExitCode::SUCCESS
     })
+}
+
+/// Returns whether a course has the code that a preset with these bounds runs. Lab 4's actions
+/// always run the core in Rust, which a Python starter has only as stubs until it gets that lab.
+pub fn is_in_course(bounds: &str, list: &StudentFiles) -> bool {
+    let needs_lab4 = bounds.contains("changes=") || bounds.contains("transfers=");
+    !needs_lab4 || list.parts.iter().any(|part| part.lab == "lab4a")
 }
 
 fn runs_by_default(preset: &str) -> bool {

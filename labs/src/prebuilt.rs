@@ -21,10 +21,8 @@ pub fn main(version: &'static str) -> ExitCode {
                 "`labs {name}` is not available: it compiles Rust, which this course does not use"
             )));
         }
-        if !matches!(cli.command, Command::Demo(_)) {
-            let current_dir = env::current_dir().context("cannot read the current directory")?;
-            check_starter(raftlab_cargo::workspace_of(&current_dir), version)?;
-        }
+        let current_dir = env::current_dir().context("cannot read the current directory")?;
+        check_starter(raftlab_cargo::workspace_of(&current_dir), &cli.command, version)?;
         if external::command().is_none() {
             return restart_with_python();
         }
@@ -32,13 +30,16 @@ pub fn main(version: &'static str) -> ExitCode {
     })
 }
 
-/// Checks that the tree at `root` needs the `installed` version of the wheel.
+/// Checks that the `installed` version of the wheel can run this command in the tree at `root`.
 ///
 /// # Errors
 /// Returns an error that says what to install, or where to run the command.
-pub fn check_starter(root: &Path, installed: &str) -> Result<(), CliError> {
+pub fn check_starter(root: &Path, command: &Command, installed: &str) -> Result<(), CliError> {
     let file = Layout::REQUIREMENTS;
     match requirements::version(root) {
+        _ if matches!(command, Command::Demo(_)) => Ok(()),
+        // If the starter has no wheel for this platform, only another upgrade can repair it.
+        Some(_) if matches!(command, Command::Upgrade(_)) => Ok(()),
         Some(required) if required == installed => Ok(()),
         Some(required) => Err(CliError::usage(format!(
             "this starter needs {} {required}, but {installed} is installed. Run:\n  {}",

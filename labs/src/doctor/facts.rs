@@ -127,7 +127,9 @@ impl Facts {
                 std::env::var(name).ok()
             }),
             git: version("git".as_ref()),
-            python: python_program().map(|program| version(program.as_ref())),
+            python: root
+                .and_then(crate::python::interpreter)
+                .map(|words| version(words[0].as_ref())),
             location: location(&workspace),
             held_for_review: root.map(forbidden::held_for_review).unwrap_or_default(),
             not_graded: starter.as_ref().map(StarterTree::warnings).unwrap_or_default(),
@@ -160,15 +162,6 @@ fn terminal() -> Option<Terminal> {
         columns: terminal_size_of(&stdout).map(|(Width(columns), _)| columns),
         colors: anstream::AutoStream::choice(&stdout) != anstream::ColorChoice::Never,
     })
-}
-
-/// Returns the Python interpreter, if the starter runs lab 2 with one.
-fn python_program() -> Option<&'static str> {
-    let command = scenario::external::command()?;
-    if !command.ends_with("serve.py") {
-        return None;
-    }
-    command.split_whitespace().next()
 }
 
 /// Returns the version of the program that `variable` names, or else of the program `name`.

@@ -133,7 +133,7 @@ fn with_graded_core(
     for program in &mut programs {
         *program = program
             .in_directory(copy.join("raft"))
-            .with_variable(COMMAND_VAR, &python::graded_command())
+            .with_variable(COMMAND_VAR, &python::graded_command(&tree.root))
             .with_variable("PYTHONPATH", "");
     }
     run::list_suites(programs)

@@ -86,6 +86,8 @@ pub fn split(mut sources: Files) -> anyhow::Result<Prebuilt> {
             files.insert(new_path, bytes.clone());
         }
     }
+    // This script needs mdBook, which is installed with Cargo.
+    files.remove("labs/book/site");
     let reference = script_reference(&text(&sources, Layout::Source.script_reference())?);
     files.insert(Layout::Prebuilt.script_reference().to_owned(), reference.into_bytes());
     files.insert(".gitignore".to_owned(), IGNORED_BY_GIT.into());

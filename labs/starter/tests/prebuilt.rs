@@ -2,6 +2,8 @@
 
 use crate::standalone::text;
 use crate::starter::course_root;
+use clap::Parser;
+use labs::cli::Cli;
 use labs::prebuilt::check_starter;
 use labs::student_files::StudentFiles;
 use labs::{files, hint_files, requirements, step};
@@ -33,8 +35,7 @@ fn it_has_at_most_twenty_files_besides_the_book() {
 #[test]
 fn its_pages_name_only_its_own_commands_and_files() {
     let mut problems = Vec::new();
-    for path in STARTER.files.keys().filter(|path| path.ends_with(".md") || path.ends_with(".toml"))
-    {
+    for path in STARTER.files.keys() {
         for line in text(&STARTER.files, path).lines().filter(|line| !line.starts_with("<!--")) {
             let words = ["cargo ", ".cargo", ".rs`", "labs quiz", "labs hunt", "labs new"];
             if words.iter().any(|word| line.contains(word)) {
@@ -56,7 +57,11 @@ fn its_wheel_is_built_without_the_solution() -> anyhow::Result<()> {
 fn the_commands_find_its_files_and_check_its_wheel() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let root = folder.path();
-    assert!(check_starter(root, "1").is_err());
+    let check = |line: &str, installed| {
+        check_starter(root, &Cli::parse_from(line.split(' ')).command, installed)
+    };
+    check("labs demo", "1")?;
+    assert!(check("labs run", "1").is_err() && check("labs upgrade new", "1").is_err());
 
     files::write(&STARTER.files, root)?;
     assert_eq!(raftlab_cargo::workspace_of(&root.join("raft/src/python")), root);
@@ -65,9 +70,21 @@ fn the_commands_find_its_files_and_check_its_wheel() -> anyhow::Result<()> {
     assert!(step::script_path("lab2a_05_old_messages", root).is_some());
 
     std::fs::write(root.join(Layout::REQUIREMENTS), requirements::to_text("2"))?;
-    check_starter(root, "2")?;
-    let error = check_starter(root, "1").expect_err("it is too old").message;
+    check("labs run", "2")?;
+    check("labs upgrade new", "1")?;
+    let error = check("labs run", "1").expect_err("it is too old").message;
     assert!(error.contains("needs raftlab 2, but 1") && error.contains("pip install"), "{error}");
+    Ok(())
+}
+
+#[test]
+fn it_explores_no_lab_that_it_lacks() -> anyhow::Result<()> {
+    let prebuilt = StudentFiles::parse(&text(&STARTER.files, labs::student_files::PATH))?;
+    let kit = StudentFiles::load(course_root())?;
+    for (bounds, is_lab2) in [("log=1", true), ("changes=1 log=1", false), ("transfers=1", false)] {
+        assert_eq!(labs::explore::is_in_course(bounds, &prebuilt), is_lab2, "{bounds}");
+        assert!(labs::explore::is_in_course(bounds, &kit), "{bounds}");
+    }
     Ok(())
 }
 

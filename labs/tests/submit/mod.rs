@@ -85,9 +85,17 @@ pub(crate) fn python_runs_with_only_the_packed_file() {
     let mut command = Command::new(testkit::built_program("labs"));
     command.arg("submit").current_dir(starter.0.path()).env_remove("CARGO_MANIFEST_DIR");
     command.env("RAFTLAB_LAUNCHER", format!("{}\n-c\n{script}", testkit::program("sh").display()));
-    command.env("PYTHONPATH", "lib").env("RAFTLAB_CORE", "py -3 raft/src/python/serve.py");
-    let stderr = String::from_utf8(command.output().expect("it starts").stderr).expect("UTF-8");
-    assert!(stderr.contains("found raft.py in [] with py -3 -S -B raft/"), "{stderr}");
+    command.env("PYTHONPATH", "lib");
+    for (core, interpreter) in [
+        ("py -3 raft/src/python/serve.py", "with py -3"),
+        ("python3.12 -B ./raft/src/python/serve.py", "with python3.12"),
+        ("'my env/bin/python' raft/src/python/serve.py", "/my env/bin/python'"),
+    ] {
+        let output = command.env("RAFTLAB_CORE", core).output().expect("it starts");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains(&format!("{interpreter} -S -B raft/")), "{stderr}");
+        assert!(stderr.contains("found raft.py in [] with"), "{stderr}");
+    }
 }
 
 pub(crate) fn work_that_is_not_graded_is_named() {
