@@ -178,6 +178,23 @@ fn an_exam_contains_neither_its_solutions_nor_a_second_bug() {
 }
 
 #[test]
+fn a_python_student_is_not_examined_in_rust() {
+    let (folder, store) = store(&[]);
+    save(&store, "ana", "lab2a", version(&store, Passed, &[(PYTHON_CORE, "")]));
+    save(&store, "bob", "lab2a", version(&store, Failed, &[(PYTHON_CORE, "")]));
+    assert_eq!(code(&store, "lab2a").1, None);
+
+    let (_, output) = run(&store, &["exam", "lab2a"], &folder.path().join("exam"));
+    assert_eq!(output.matches("cannot be planted in Python").count(), 2, "{output}");
+    assert!(!output.contains("cargo grade release"), "{output}");
+
+    let out = folder.path().join("sheets");
+    let (_, output) = run(&store, &["interview", "lab2a"], &out);
+    let sheet = std::fs::read_to_string(out.join("ana.html")).expect(&output);
+    assert!(sheet.contains("dispatch.py") && !sheet.contains("guided.rs"), "{sheet}");
+}
+
+#[test]
 fn a_returned_exam_counts_only_for_the_student_who_got_it() {
     // Each student's ID, the folder that they return, and the points that it earns.
     let cases = [

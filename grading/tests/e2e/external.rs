@@ -113,13 +113,17 @@ fn the_limit_on_cpu_time_is_for_one_step_of_a_table() {
 
 #[test]
 fn a_server_may_keep_anything_in_its_fields() {
-    let top = "import collections, logging, os, threading\nNOBODY = object()\n\
+    let top = "import collections, logging, os, threading\nNOBODY = object()\nMODE = 'a b'\n\
                class Peer:\n    __slots__ = 'owner'\nclass Raft(Core):";
     for fields in [
         "self.logger = logging.getLogger('raft'); self.handler = self.on_vote",
         "self.peer = Peer(); self.peer.owner = self; self.all = collections.deque([self])",
         "self.lock = threading.RLock(); self.file = open(os.devnull); self.os = os",
         "self.counts = collections.defaultdict(lambda: 0); self.keys = self.counts.keys()",
+        "global newest; newest = self",
+        "self.mode = MODE; self.get = lambda: self.mode is MODE and self",
+        "self.on = threading.Event(); self.seen = []; self.get = lambda: \
+         self.on.is_set() == any(self.seen) and (self.on.set() or self.seen.append(1) or self)",
     ] {
         let init = format!(
             "super().__init__(me, config); self.last = NOBODY; self.get = lambda: self; {fields}"
@@ -149,6 +153,31 @@ fn everyday_mistakes_in_python_are_named() {
             assert!(!report(&line).contains(foreign), "{}", report(&line));
         }
     }
+}
+
+#[test]
+fn correct_lines_get_no_warnings() {
+    let helpers = "
+def quorum(self, out):
+    self.quorum = 2
+    if self.role == 'leader' and len(self.votes) >= self.quorum:
+        out = out + []
+    def advance():
+        nonlocal commit
+        commit = 1
+    print(commit := 0, commit)
+    return out
+class Raft(Core):";
+    let edits =
+        [("\nclass Raft(Core):", helpers), ("self.term += 1", "self.trem = 1; assert False")];
+    let report = report(&run_edited(&edits, FIRST_TEST));
+    assert_eq!(report.matches("warning").count(), 1, "{report}");
+}
+
+#[test]
+fn a_long_answer_is_quoted_in_python() {
+    let edit = ("out.append(Accept(index, self.term))", "out += [StopTimer(Timer.ELECTION)] * 20");
+    assert_report(&run_edited(&[edit], "lab2b_01_agree"), &["StopTimer(timer=Timer.ELECTION)"]);
 }
 
 #[test]

@@ -37,11 +37,6 @@ impl Quote {
         Quote { label, text: tracecheck::escape_control(&text) }
     }
 
-    /// Returns the same quote in another notation.
-    pub fn map(self, convert: fn(&str) -> String) -> Quote {
-        Quote::new(self.label, convert(&self.text))
-    }
-
     /// Returns the quoted text.
     pub fn text(&self) -> &str {
         &self.text

@@ -12,10 +12,11 @@ use crate::early_end::is_breach;
 use crate::process::RequestHandler;
 use crate::scenario::{Ending, Run, Scenario};
 use crate::text::{Row, shell_word};
-use crate::{guard, judge, output, thread_plan};
+use crate::{guard, judge, output, thread_plan, watchdog};
 use labrpc_sim::Abort;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, OnceLock};
+use std::time::Duration;
 
 pub use crate::early_end::{Quote, breach, end_run, give_up};
 
@@ -104,6 +105,11 @@ pub fn is_active() -> bool {
         // Scripts and explorations are not tests, so they have no name.
         None => true,
     }
+}
+
+/// Returns the maximum CPU time of a turn, which `RAFTLAB_TURN` sets.
+pub fn max_turn_cpu() -> Duration {
+    watchdog::max_turn_cpu(true)
 }
 
 /// Makes reports speak of Python.

@@ -139,7 +139,6 @@ pub(crate) fn lock_wait() -> Duration {
 }
 
 /// Returns the maximum CPU time of a turn.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn max_turn_cpu(full_limits: bool) -> Duration {
     turn_limit(with_registry(|registry| registry.max_turn_cpu), full_limits)
 }

@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 /// A report quotes this much of a line.
 pub(crate) const MAX_QUOTE_BYTES: usize = 480;
+/// This much of an answer is kept, because only a whole one can be shown in Python's notation.
+const MAX_KEPT_BYTES: usize = 4 << 10;
 const MAX_CACHED_ANSWERS: usize = 256;
 const MAX_CACHED_ANSWER_BYTES: usize = 16 << 10;
 
@@ -53,9 +55,9 @@ fn parse(bytes: &[u8]) -> serde_json::Result<Parsed> {
     Ok(Parsed { answer, quote: quote(bytes), digest: hasher.finish() })
 }
 
-/// Returns a little more of an answer than a report quotes, so that it can tell that there was more.
+/// Returns the start of an answer, for reports.
 pub(crate) fn quote(bytes: &[u8]) -> Arc<str> {
-    let start = &bytes[..bytes.len().min(MAX_QUOTE_BYTES + 4)];
+    let start = &bytes[..bytes.len().min(MAX_KEPT_BYTES)];
     String::from_utf8_lossy(start).trim_end().into()
 }
 

@@ -54,10 +54,10 @@ impl Exchange {
 
     /// Returns a breach that quotes this exchange.
     pub(crate) fn breach(&self, sentence: String, advice: &'static str) -> Breach {
-        let quotes = vec![Quote::new("sent", excerpt(&self.line))];
+        let quotes = Vec::new();
         let breach =
             Breach { sentence, advice, quotes, may_be_machine_fault: false, stderr: String::new() };
-        breach.quoting("answer", &self.answer)
+        breach.quoting("sent", &self.line).quoting("answer", &self.answer)
     }
 
     pub(crate) fn missing_field(&self, name: &str) -> Breach {
@@ -72,20 +72,18 @@ impl Exchange {
 impl Breach {
     pub(crate) fn quoting(mut self, label: &'static str, text: &str) -> Breach {
         if !text.is_empty() {
-            self.quotes.push(Quote::new(label, excerpt(text)));
+            let is_python = external::is_python() && !self.is_about_format();
+            let text = if is_python { notation::to_python(text) } else { text.to_owned() };
+            self.quotes.push(Quote::new(label, excerpt(&text)));
         }
         self
     }
 
     /// Converts the breach into the run's ending. If the machine may be at fault and this is the
     /// first attempt, abandons the run instead, so that it is retried.
-    pub(crate) fn into_ending(mut self) -> Ending {
+    pub(crate) fn into_ending(self) -> Ending {
         if self.may_be_machine_fault && !external::is_retry() {
             external::give_up(self.sentence);
-        }
-        if external::is_python() && !self.is_about_format() {
-            self.quotes =
-                self.quotes.into_iter().map(|quote| quote.map(notation::to_python)).collect();
         }
         external::breach(self.sentence, self.advice, &self.quotes)
     }

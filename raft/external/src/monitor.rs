@@ -71,6 +71,13 @@ struct Wait {
     hang: Option<Hang>,
 }
 
+/// `RAFTLAB_TURN` can only raise this limit, because a step may include an import or a garbage
+/// collection.
+fn step_limit() -> Limit {
+    let turn_ms = scenario::external::max_turn_cpu().as_millis() as u64;
+    Limit { cpu_ms: STEP_LIMIT.cpu_ms.max(turn_ms), ..STEP_LIMIT }
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -137,7 +144,7 @@ impl Watch {
         let limit = match wait.line_type.as_str() {
             line_type if hung_types.contains(line_type) => REPEAT_HANG_LIMIT,
             "hello" => START_LIMIT,
-            _ => STEP_LIMIT,
+            _ => step_limit(),
         };
         wait.hang = if is_flood { Some(Hang::Flood) } else { wait.find_hang(&usage, limit) };
         if wait.hang.is_some() {

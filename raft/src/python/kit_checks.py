@@ -214,6 +214,7 @@ def warnings() -> list[str]:
         "self.membership.is_quorum",
         "self.membership.is_voter",
     }
+    methods -= {ast.unparse(node) for node in attributes if isinstance(node.ctx, ast.Store)}
     effects = {"self.election_timer", *(kind.__name__ for kind in kit.Effect.__subclasses__())}
 
     def check(node: ast.AST, variables: set[str], parameters: set[str]) -> Iterator[str]:
@@ -232,10 +233,11 @@ def warnings() -> list[str]:
                 similar = get_close_matches(name, fields) or sorted(fields & set(name.split("_")))
                 if similar and not name.startswith("debug_"):
                     yield f"sets `{name}`, which is never read; did you mean `{similar[0]}`?"
-            case ast.Assign([ast.Attribute(attr="role")], ast.Constant(str())) | ast.Compare(
-                ast.Attribute(attr="role"), _, [ast.Constant(str())]
-            ):
+            case ast.Assign([ast.Attribute(attr="role")], ast.Constant(str())):
                 yield "has a str, but the type of `role` is Role, as in `Role.LEADER`"
+            case ast.Compare(ast.Attribute(attr="role"), [op], [ast.Constant(str() as text)]):
+                if text not in list(kit.Role) or isinstance(op, (ast.Is, ast.IsNot)):
+                    yield "compares a Role with a str that never matches; write `Role.…`"
             case ast.Compare(
                 ast.Attribute(attr="term" | "commit"),
                 [ast.Is() | ast.IsNot()],
@@ -263,8 +265,15 @@ def warnings() -> list[str]:
         names = [node for node in body if isinstance(node, ast.Name)]
         variables = {node.id for node in names if isinstance(node.ctx, ast.Load)}
         parameters = {parameter.arg for parameter in function.args.args}
+        # A function may hand a new list, or a variable, to its caller.
+        for node in body:
+            match node:
+                case ast.Return(ast.Name(name)) if function.name in read:
+                    parameters.discard(name)
+                case ast.Nonlocal(outer):
+                    variables.update(outer)
         for node in body:
             for problem in check(node, variables, parameters):
                 source = Place("raft.py", node.lineno, function.name).source()
                 found.append(f"{FOLDER}/raft.py:{node.lineno}: `{source}` {problem}")
-    return found
+    return list(dict.fromkeys(found))

@@ -8,7 +8,7 @@ import sys
 from collections import deque
 from enum import Enum
 from functools import cache
-from types import CellType, FunctionType, MemberDescriptorType, ModuleType
+from types import CellType, CodeType, FunctionType, MemberDescriptorType, ModuleType
 from typing import Any
 
 from raftkit import Config, Membership
@@ -17,7 +17,7 @@ from raftkit import Config, Membership
 IGNORED_PREFIX = "debug_"
 PLAIN_TYPES = {int, bool, float, type(None)}
 # Objects from these modules belong to the process, and are not a server's state.
-RESOURCE_MODULES = {"logging", "_io", "tempfile", "threading", "_thread"}
+RESOURCE_MODULES = {"logging", "_io", "tempfile", "_thread"}
 # It differs from one process to the next.
 ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+")
 # A report shows this much of a string or of bytes.
@@ -41,12 +41,12 @@ def slots(kind: type) -> list[str]:
 
 
 @cache
-def constants() -> dict[int, tuple[str, object]]:
+def constants() -> dict[int, object]:
     """Return the globals and class attributes of raft.py by ID. Code may compare them with `is`."""
-    named = list(vars(sys.modules["raft"]).items())
-    classes = [value for _, value in named if isinstance(value, type)]
-    named += [item for kind in classes for item in vars(kind).items()]
-    return {id(value): (name, value) for name, value in named}
+    values = list(vars(sys.modules["raft"]).values())
+    classes = [value for value in values if isinstance(value, type)]
+    values += [value for kind in classes for value in vars(kind).values()]
+    return {id(value): value for value in values if type(value) not in PLAIN_TYPES}
 
 
 def describe_fields(value: Any, brief: bool, owners: tuple[int, ...] = ()) -> dict[str, str]:
@@ -100,51 +100,48 @@ def describe(value: Any, brief: bool = True, owners: tuple[int, ...] = ()) -> st
         fields = describe_fields(value, brief, owners)
         return f"{kind.__name__}({', '.join(map('='.join, fields.items()))})"
     if kind is object and id(value) in constants():
-        return constants()[id(value)][0]
+        return f"<object {list(constants()).index(id(value))}>"
     return ADDRESS.sub("", repr(value))
 
 
-# The objects of the server that is being copied, so that its copy can refer to them.
-SHARED: list[Any] = []
+# What a server and its copy have in common, by ID.
+SHARED: dict[int, object] = {}
 
 
-def shared(position: int) -> object:
-    return SHARED[position]
+@cache
+def is_shared(kind: type) -> bool:
+    return issubclass(kind, (type, CodeType)) or is_resource(kind)
 
 
-def new_function(position: int, defaults: Any, closure: Any) -> FunctionType:
-    original = SHARED[position]
-    return FunctionType(
-        original.__code__, original.__globals__, original.__name__, defaults, closure
-    )
+class Saver(pickle.Pickler):
+    def persistent_id(self, value: Any) -> int | None:
+        kind: type = type(value)
+        if is_shared(kind):
+            SHARED[id(value)] = value
+        return id(value) if id(value) in SHARED else None
 
-
-def new_cell() -> CellType:
-    return CellType()
-
-
-class Copier(pickle.Pickler):
     def reducer_override(self, value: Any) -> Any:
         kind: type = type(value)
-        if kind is type or (kind is FunctionType and value.__module__ == __name__):
-            return NotImplemented
-        position = len(SHARED)
-        SHARED.append(value)
-        if id(value) in constants() or is_resource(kind):
-            return shared, (position,)
-
         # A lambda that refers to the server must refer to the copy.
         if kind is FunctionType and "<" in value.__qualname__:
-            state = (vars(value), {"__kwdefaults__": value.__kwdefaults__})
-            return new_function, (position, value.__defaults__, value.__closure__), state
+            SHARED[id(value.__globals__)] = value.__globals__
+            parts = (value.__code__, value.__globals__, None, value.__defaults__, value.__closure__)
+            return FunctionType, parts, (vars(value), {"__kwdefaults__": value.__kwdefaults__})
         if kind is CellType:
-            return new_cell, (), (None, {"cell_contents": value.cell_contents})
+            return CellType, (), (None, {"cell_contents": value.cell_contents})
         return NotImplemented
+
+
+class Loader(pickle.Unpickler):
+    def persistent_load(self, key: int) -> object:
+        return SHARED[key]
 
 
 def copy(core: object) -> Any:
     """Copy a server. If this raises an exception, the kit replays the server's inputs instead."""
     SHARED.clear()
+    SHARED.update(constants())
     data = io.BytesIO()
-    Copier(data).dump(core)
-    return pickle.loads(data.getvalue())
+    Saver(data).dump(core)
+    data.seek(0)
+    return Loader(data).load()

@@ -18,7 +18,7 @@ if sys.version_info < (3, 10):  # noqa: UP036
     sys.exit(f"lab 2 needs Python 3.10 or later, but {sys.executable} is {sys.version}")
 
 import raftkit as kit
-from kit_fields import copy, describe_fields
+from kit_fields import constants, copy, describe_fields
 
 if TYPE_CHECKING:
     from kit_checks import TypeTracer
@@ -190,6 +190,8 @@ class Program:
         import dispatch
 
         self.dispatch = dispatch
+        # Note the globals before a server can assign itself to one.
+        constants()
         config = kit.Config(**line["config"])
         core = dispatch.start(line["me"], config, read_saved(line["saved"]), out)
         self.cores[line["id"]] = core

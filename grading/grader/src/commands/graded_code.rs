@@ -54,6 +54,11 @@ impl<'a> GradedCode<'a> {
         Ok(GradedCode { files, kit, part, result })
     }
 
+    /// Returns whether the student wrote this part in Python.
+    pub(crate) fn is_python(&self) -> bool {
+        self.files.contains_key(PYTHON_CORE) && self.kit.has_python_version(self.part)
+    }
+
     /// Returns the other parts' files that stubs replaced when this part was graded, because they
     /// do not compile with it. The results do not record them, so this repeats the grader's search.
     ///
@@ -87,9 +92,12 @@ impl<'a> GradedCode<'a> {
     /// because it earns its points even if those do not compile.
     ///
     /// # Errors
-    /// Returns an error if the part is held for review. The quiz runs the compiler outside the
-    /// sandbox, so it must not get a file that the grader has refused to build.
+    /// Returns an error if the part is in Python, or held for review. The quiz runs the compiler
+    /// outside the sandbox, so it must not get a file that the grader has refused to build.
     pub fn builds(&self) -> anyhow::Result<Vec<Files>> {
+        if self.is_python() {
+            bail!("the code is in Python, but the quiz works only with Rust");
+        }
         let list = &self.kit.student_files;
         let results = &self.result.results;
         let (mut whole, held) = labs::graded::split_held(&self.files);

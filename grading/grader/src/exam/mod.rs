@@ -56,6 +56,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     let rows = submitted_rows(&store, &arguments.student, &part)?;
     let extra_minutes = extra_minutes(&store, arguments)?;
     let kit = Kit::discover()?;
+    let rows = without_python(&store, &kit, rows, &part)?;
     let exam = Exam::new(&store, &kit, &part, arguments)?;
     let cargo_config = exam.cargo_config()?;
 
@@ -94,6 +95,25 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
 
     exam.report(rows.len(), &fallbacks);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Leaves out the students who wrote the part in Python. Even the released solution is no exam for
+/// them, because bugs are planted only in Rust.
+fn without_python(
+    store: &Store,
+    kit: &Kit,
+    rows: Vec<Row>,
+    part: &str,
+) -> Result<Vec<Row>, CliError> {
+    let mut in_rust = Vec::new();
+    for row in rows {
+        if GradedCode::load(store, kit, &row, part)?.is_python() {
+            say!("{} gets no folder: bugs cannot be planted in Python", row.member.id);
+        } else {
+            in_rust.push(row);
+        }
+    }
+    Ok(in_rust)
 }
 
 /// Returns the extra time of each student, by ID. A group's applies to all of its members.

@@ -43,8 +43,13 @@ pub(super) fn choose(collector: Collector, guided_files: &StudentFiles) -> Extra
     let student_files = &choose_style(&collector.candidates, guided_files, &mut extracted);
 
     // Match the candidates to workspace files, and rank the trees that they form.
-    let Sorted { matches, kit_files, ambiguous } = sort(&collector.candidates, student_files);
+    let Sorted { matches, mut kit_files, ambiguous } = sort(&collector.candidates, student_files);
     let trees = ranked_roots(&matches);
+
+    // A file that this style replaces is not a misplaced one of the same name.
+    kit_files.retain(|found| {
+        sort(std::slice::from_ref(found.candidate), guided_files).matches.is_empty()
+    });
 
     // Take each file from the best tree that has it.
     let mut chosen = Vec::new();
@@ -260,22 +265,22 @@ fn add_text(chosen_match: &Match<'_>, extracted: &mut ExtractedFiles) {
     extracted.origins.insert(file.to_owned(), chosen_match.candidate.path.clone());
 }
 
-/// Returns the workspace paths of the other Rust files that share a folder with a selected file.
+/// Returns the workspace paths of the other source files that share a folder with a selected file.
 fn sibling_files(chosen: &[&Match<'_>], others: &BTreeSet<String>) -> Vec<String> {
-    // Maps folders in the submission to folders in the workspace.
+    // Maps folders in the submission to folders in the workspace, for Python and for Rust.
     let mut folders = BTreeMap::new();
     for found in chosen {
         if let Some((_, folder)) = found.candidate.path.split_last()
             && let Some((workspace_folder, _)) = found.file.rsplit_once('/')
         {
-            folders.insert(folder.join("/"), workspace_folder);
+            folders.insert((folder.join("/"), found.file == PYTHON_CORE), workspace_folder);
         }
     }
 
     let mut siblings = Vec::new();
     for other in others {
         let (folder, name) = other.rsplit_once('/').unwrap_or(("", other));
-        if let Some(workspace_folder) = folders.get(folder) {
+        if let Some(workspace_folder) = folders.get(&(folder.to_owned(), name.ends_with(".py"))) {
             let name: String = name.chars().map(names::sanitize_char).collect();
             siblings.push(format!("{workspace_folder}/{name}"));
         }

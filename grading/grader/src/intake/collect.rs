@@ -33,7 +33,7 @@ const MAX_ARCHIVE_DEPTH: usize = 2;
 const MAX_ENTRIES: usize = 100_000;
 /// Maximum number of files that have the same name as a student file.
 const MAX_CANDIDATES: usize = 500;
-/// Maximum number of other Rust files to remember.
+/// Maximum number of other source files to remember.
 const MAX_OTHER_FILES: usize = 2_000;
 /// Maximum total size of the kit's sources in a submission. A starter has about 6 MiB.
 const MAX_KIT_BYTES: u64 = 64 * 1024 * 1024;
@@ -81,7 +81,7 @@ pub(super) struct Collector {
     /// The names of the student files.
     student_file_names: BTreeSet<String>,
     pub(super) candidates: Vec<Candidate>,
-    /// The paths of other Rust files.
+    /// The paths of other source files.
     pub(super) other_files: BTreeSet<String>,
     pub(super) anomalies: BTreeMap<Anomaly, AnomalyCount>,
     /// Reasons why a submitted file may be missing.
@@ -210,7 +210,9 @@ impl Collector {
             self.attempts.add_lab_file(&components);
             return FileHandling::Source;
         }
-        if name.to_lowercase().ends_with(".rs") && self.other_files.len() < MAX_OTHER_FILES {
+        let is_python_module = name.ends_with(".py") && !name.starts_with("test_");
+        let is_module = is_python_module || name.to_lowercase().ends_with(".rs");
+        if is_module && self.other_files.len() < MAX_OTHER_FILES {
             self.other_files.insert(components.join("/"));
         }
         self.classify_other(path, name, depth)

@@ -12,8 +12,8 @@ pub struct ExtractedFiles {
     pub files: Files,
     /// The workspace paths of the missing student files. The starter's stubs are used instead.
     pub missing: Vec<String>,
-    /// The workspace paths of other Rust files found next to the student files. Most belong to the
-    /// kit and are never used. Any others were added by the student and have no effect.
+    /// The workspace paths of other source files found next to the student files. Most belong to
+    /// the kit and are never used. Any others were added by the student and have no effect.
     pub ignored: Vec<String>,
     /// Notes for the student and the instructor.
     pub notes: Vec<String>,

@@ -23,7 +23,7 @@ use anyhow::Context;
 pub(crate) use generator::QuizGenerator;
 use labs::error::CliError;
 use labs::files::Files;
-use labs::student_files::{CORE_DIR, OWN_CORE, Part};
+use labs::student_files::{CORE_DIR, OWN_CORE, PYTHON_DIR, Part};
 use scenario::shell_word;
 use sheet::Sheet;
 use std::collections::BTreeSet;
@@ -165,7 +165,11 @@ fn listed_files(code: &GradedCode<'_>) -> Files {
     let mut files = code.files.clone();
     files.retain(|path, _| required.contains(&path.as_str()));
 
-    let path = format!("{CORE_DIR}guided.rs");
+    let path = if code.is_python() {
+        format!("{PYTHON_DIR}dispatch.py")
+    } else {
+        format!("{CORE_DIR}guided.rs")
+    };
     if kit.student_files.part(part).is_some_and(Part::is_core)
         && !files.contains_key(OWN_CORE)
         && let Some(dispatcher) = kit.starter.get(&path)

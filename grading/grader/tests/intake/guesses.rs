@@ -116,6 +116,21 @@ fn a_python_starter_is_flagged_only_if_the_work_is_in_rust() {
 }
 
 #[test]
+fn a_python_student_is_told_about_ignored_modules_but_not_about_rust_stubs() {
+    let core = "raft/src/python/raft.py";
+    for (graded, other, ignored) in [
+        (core, "raft/src/python/helpers.py", 1),
+        (core, "raft/src/python/test_raft.py", 0),
+        (core, "raft/src/core/snapshot.rs", 0),
+        (ELECTION, "raft/src/core/plot.py", 0),
+    ] {
+        let extracted = extract_folder(&[(graded, CODE), (other, CODE)]);
+        assert_eq!(extracted.ignored.len(), ignored, "{extracted:?}");
+        assert!(extracted.notes.is_empty(), "{extracted:?}");
+    }
+}
+
+#[test]
 fn a_class_of_one_keeps_its_student() {
     for paths in [
         &["ana/lab/core/election.rs", "ana/report.pdf"][..],
