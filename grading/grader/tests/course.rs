@@ -6,11 +6,13 @@ use crate::support::{
 };
 use grader::delivery::bundle::{BundleConfig, tree};
 use grader::grades::record::{Status, Student};
+use grader::intake::Submission;
 use grader::people::Rubric;
 use grader::runner::kit::Kit;
 use grader::runner::original_tests::OriginalTests;
 use grader::runner::prepared::{KitArtifacts, judges_of_parts};
 use grader::runner::session::hide_new_secret_tests;
+use grader::runner::submission::SubmittedFiles;
 use grader::runner::workshop::{JUDGE, SERVICE};
 use labs::files::{self, Files};
 use labs::upgrade::kit_record::{self, KitRecord};
@@ -54,6 +56,17 @@ fn the_grader_follows_the_course_file() {
     write_file(&path, "seeds = 3\n[points]\nlab2a = 30");
     let notes = rubric(&kit, Some(&path)).notes;
     assert!(notes[0].contains("the starter tells students, in `points`, `seeds`."), "{notes:?}");
+}
+
+#[test]
+fn only_files_of_the_course_are_called_missing() {
+    let (_folder, kit) = course();
+    for path in ["raft/src/python/raft.py", "raft/src/core/election.rs"] {
+        let upload = temp_dir();
+        write_file(upload.path().join(path), "code");
+        let notes = SubmittedFiles::extract(&Submission::from_path(upload.path()), &kit).notes;
+        assert!(notes[0].contains("alone.rs") && !notes[0].contains("shards"), "{notes:?}");
+    }
 }
 
 #[test]

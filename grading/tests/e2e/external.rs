@@ -112,6 +112,18 @@ fn the_limit_on_cpu_time_is_for_one_step_of_a_table() {
 }
 
 #[test]
+fn the_limit_on_cpu_time_can_be_raised() {
+    let slow_once = "import os, time
+while not os.path.exists(__file__ + 'x') and time.process_time() < 4: pass
+open(__file__ + 'x', 'w')
+class Raft(Core):";
+    let solution = Python::with_edits(&[("class Raft(Core):", slow_once)]);
+    let program = PROGRAM.with_variable(COMMAND_VAR, &solution.command());
+    let line = run_with(&program.with_variable("RAFTLAB_TURN", "30000"), FIRST_TEST, 0);
+    assert_eq!(line.verdict, RunVerdict::Pass, "{:?}", line.report);
+}
+
+#[test]
 fn a_server_may_keep_anything_in_its_fields() {
     let top = "import collections, logging, os, threading\nNOBODY = object()\nMODE = 'a b'\n\
                class Peer:\n    __slots__ = 'owner'\nclass Raft(Core):";

@@ -110,7 +110,7 @@ SHARED: dict[int, object] = {}
 
 @cache
 def is_shared(kind: type) -> bool:
-    return issubclass(kind, (type, CodeType)) or is_resource(kind)
+    return is_resource(kind) or issubclass(kind, (type, CodeType))
 
 
 class Saver(pickle.Pickler):

@@ -222,6 +222,14 @@ impl Kit {
         }
     }
 
+    /// Returns whether a student's file is only for parts that the course leaves out.
+    pub(crate) fn is_outside_course(&self, path: &str) -> bool {
+        let list = &self.student_files;
+        let needs_it =
+            |part: &String| list.owns(part, path) || list.required_files(part).contains(&path);
+        list.files().contains(path) && !self.part_names().iter().any(needs_it)
+    }
+
     /// Returns the starter's version of the files that students write.
     pub(crate) fn stubs(&self) -> Files {
         let stubs = self

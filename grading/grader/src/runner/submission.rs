@@ -109,7 +109,8 @@ impl SubmittedFiles {
         let dropped =
             kit.for_files(&extracted.files).map(|kit| super::dropped::notes(&extracted, &kit));
 
-        let ExtractedFiles { files, missing, mut notes, review_reason, .. } = extracted;
+        let ExtractedFiles { files, mut missing, mut notes, review_reason, .. } = extracted;
+        missing.retain(|path| !kit.is_outside_course(path));
         if !missing.is_empty() && review_reason.is_none() {
             notes.push(format!(
                 "These files are missing, so the starter's stubs were used instead: {}.",
