@@ -23,7 +23,7 @@ use anyhow::Context;
 pub(crate) use generator::QuizGenerator;
 use labs::error::CliError;
 use labs::files::Files;
-use labs::student_files::{CORE_DIR, OWN_CORE, PYTHON_DIR, Part};
+use labs::student_files::{CORE_DIR, OWN_CORE, PYTHON_DIR};
 use scenario::shell_word;
 use sheet::Sheet;
 use std::collections::BTreeSet;
@@ -170,7 +170,7 @@ fn listed_files(code: &GradedCode<'_>) -> Files {
     } else {
         format!("{CORE_DIR}guided.rs")
     };
-    if kit.student_files.part(part).is_some_and(Part::is_core)
+    if kit.student_files.part(part).is_some_and(|part| part.is_core() || part.is_python())
         && !files.contains_key(OWN_CORE)
         && let Some(dispatcher) = kit.starter.get(&path)
     {
