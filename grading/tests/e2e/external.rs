@@ -112,14 +112,30 @@ fn the_limit_on_cpu_time_is_for_one_step_of_a_table() {
 }
 
 #[test]
+fn the_limit_on_cpu_time_can_be_raised() {
+    let slow_once = "import os, time
+while not os.path.exists(__file__ + 'x') and time.process_time() < 4: pass
+open(__file__ + 'x', 'w')
+class Raft(Core):";
+    let solution = Python::with_edits(&[("class Raft(Core):", slow_once)]);
+    let program = PROGRAM.with_variable(COMMAND_VAR, &solution.command());
+    let line = run_with(&program.with_variable("RAFTLAB_TURN", "30000"), FIRST_TEST, 0);
+    assert_eq!(line.verdict, RunVerdict::Pass, "{:?}", line.report);
+}
+
+#[test]
 fn a_server_may_keep_anything_in_its_fields() {
-    let top = "import collections, logging, os, threading\nNOBODY = object()\n\
+    let top = "import collections, logging, os, threading\nNOBODY = object()\nMODE = 'a b'\n\
                class Peer:\n    __slots__ = 'owner'\nclass Raft(Core):";
     for fields in [
         "self.logger = logging.getLogger('raft'); self.handler = self.on_vote",
         "self.peer = Peer(); self.peer.owner = self; self.all = collections.deque([self])",
         "self.lock = threading.RLock(); self.file = open(os.devnull); self.os = os",
         "self.counts = collections.defaultdict(lambda: 0); self.keys = self.counts.keys()",
+        "global newest; newest = self",
+        "self.mode = MODE; self.get = lambda: self.mode is MODE and self",
+        "self.on = threading.Event(); self.seen = []; self.get = lambda: \
+         self.on.is_set() == any(self.seen) and (self.on.set() or self.seen.append(1) or self)",
     ] {
         let init = format!(
             "super().__init__(me, config); self.last = NOBODY; self.get = lambda: self; {fields}"
@@ -149,6 +165,31 @@ fn everyday_mistakes_in_python_are_named() {
             assert!(!report(&line).contains(foreign), "{}", report(&line));
         }
     }
+}
+
+#[test]
+fn correct_lines_get_no_warnings() {
+    let helpers = "
+def quorum(self, out):
+    self.quorum = 2
+    if self.role == 'leader' and len(self.votes) >= self.quorum:
+        out = out + []
+    def advance():
+        nonlocal commit
+        commit = 1
+    print(commit := 0, commit)
+    return out
+class Raft(Core):";
+    let edits =
+        [("\nclass Raft(Core):", helpers), ("self.term += 1", "self.trem = 1; assert False")];
+    let report = report(&run_edited(&edits, FIRST_TEST));
+    assert_eq!(report.matches("warning").count(), 1, "{report}");
+}
+
+#[test]
+fn a_long_answer_is_quoted_in_python() {
+    let edit = ("out.append(Accept(index, self.term))", "out += [StopTimer(Timer.ELECTION)] * 20");
+    assert_report(&run_edited(&[edit], "lab2b_01_agree"), &["StopTimer(timer=Timer.ELECTION)"]);
 }
 
 #[test]
