@@ -62,13 +62,13 @@ impl ChunkedFile {
     }
 
     /// Resumes an unfinished file after its last valid chunk.
-    pub(crate) fn resume(file: Box<dyn Blob>) -> io::Result<ChunkedFile> {
+    pub(crate) fn resume(file: Box<dyn Blob>) -> ChunkedFile {
         let mut chunks = ChunkedFile::begin(file);
         while let Ok(chunk) = read_chunk(&*chunks.file, chunks.chunks_written, CHUNK_BYTES) {
             chunks.hasher.update(&chunk);
             chunks.chunks_written += 1;
         }
-        Ok(chunks)
+        chunks
     }
 
     /// Returns the number of bytes of state added so far.
@@ -76,36 +76,27 @@ impl ChunkedFile {
         self.chunks_written * CHUNK_BYTES + self.buffer.len() as u64
     }
 
-    pub(crate) fn push(&mut self, mut bytes: &[u8]) -> io::Result<()> {
-        self.hasher.update(bytes);
-        while !bytes.is_empty() {
-            let (head, rest) =
-                bytes.split_at(bytes.len().min(CHUNK_BYTES as usize - self.buffer.len()));
-            self.buffer.extend_from_slice(head);
-            bytes = rest;
-            if self.buffer.len() as u64 == CHUNK_BYTES {
-                self.flush()?;
-                self.chunks_written += 1;
-            }
+    /// Adds bytes up to the end of the current chunk, and returns their number. After an error,
+    /// none were added, so the caller may try again. A `BufWriter` does so when it is dropped.
+    pub(crate) fn push(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let buffered = self.buffer.len();
+        let bytes = &bytes[..bytes.len().min(CHUNK_BYTES as usize - buffered)];
+        self.buffer.extend_from_slice(bytes);
+        if self.buffer.len() as u64 == CHUNK_BYTES {
+            self.write_chunk().inspect_err(|_| self.buffer.truncate(buffered))?;
         }
-        Ok(())
+        self.hasher.update(bytes);
+        Ok(bytes.len())
     }
 
-    /// Writes the remaining bytes as a chunk.
-    fn flush(&mut self) -> io::Result<()> {
+    /// Writes the buffer as the next chunk.
+    fn write_chunk(&mut self) -> io::Result<()> {
         let checksum = crc32fast::hash(&self.buffer);
-        let length = self.buffer.len();
         self.buffer.extend_from_slice(&checksum.to_le_bytes());
-        let result = self.file.write_at(chunk_offset(self.chunks_written), &self.buffer);
-
-        // After an error, keep the bytes but not their checksum, because the caller may try again.
-        // A `BufWriter` does so when it is dropped.
-        if result.is_ok() {
-            self.buffer.clear();
-        } else {
-            self.buffer.truncate(length);
-        }
-        result
+        self.file.write_at(chunk_offset(self.chunks_written), &self.buffer)?;
+        self.buffer.clear();
+        self.chunks_written += 1;
+        Ok(())
     }
 
     pub(crate) fn checksum(&self) -> u32 {
@@ -115,7 +106,7 @@ impl ChunkedFile {
     /// Writes the remaining bytes and the header, and syncs the file.
     pub(crate) fn finish(mut self, disk: u64, descriptor: &Descriptor) -> io::Result<()> {
         if !self.buffer.is_empty() {
-            self.flush()?;
+            self.write_chunk()?;
         }
         self.file.write_at(0, &encode_header(disk, descriptor))?;
         self.file.sync()

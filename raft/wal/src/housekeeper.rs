@@ -14,10 +14,9 @@ use crate::Descriptor;
 use crate::files::Folder;
 use crate::pool::Pool;
 use crate::record::KeptSnapshots;
-use crate::snapshots::{NEW_SUFFIX, PART_SUFFIX, Snapshots};
+use crate::snapshots::{PART_SUFFIX, Snapshots, is_temporary};
 use crate::space::SpaceGauge;
 use raft::core::Index;
-use std::cell::Cell;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -30,51 +29,52 @@ const QUOTA_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 pub(crate) struct Housekeeper {
     folder: Arc<dyn Folder>,
-    pool: Arc<Pool>,
+    pub(crate) pool: Arc<Pool>,
     pub(crate) space_gauge: Arc<SpaceGauge>,
     /// The snapshots that the durable log refers to.
-    pub(crate) kept: KeptSnapshots,
+    kept: KeptSnapshots,
+    /// Each message lists the snapshots to keep from then on.
+    updates: Receiver<KeptSnapshots>,
     /// The number of bytes that must stay free, if it is configured.
     reserve: Option<u64>,
     snapshots: Snapshots,
     /// The index of the last snapshot that was read in full and verified.
-    verified_index: Cell<Index>,
+    verified_index: Index,
     /// The time at which a quota was last exceeded.
-    quota_exceeded_at: Cell<Option<Instant>>,
+    quota_exceeded_at: Option<Instant>,
     /// The error from the last round of maintenance, so that the same warning is not repeated.
     last_error: Option<String>,
 }
 
 impl Housekeeper {
-    /// `kept_snapshots` contains the snapshots that the durable log refers to. `reserve` is the
-    /// number of bytes that must stay free; by default, the size of two segments and a snapshot.
+    /// `kept` contains the snapshots that the durable log refers to. `reserve` is the number of
+    /// bytes that must stay free; by default, the size of two segments and a snapshot.
     pub(crate) fn new(
-        folder: Arc<dyn Folder>,
         pool: Arc<Pool>,
-        space_gauge: Arc<SpaceGauge>,
-        kept_snapshots: KeptSnapshots,
+        kept: KeptSnapshots,
+        updates: Receiver<KeptSnapshots>,
         reserve: Option<u64>,
         snapshots: Snapshots,
     ) -> Housekeeper {
-        let verified_index = Cell::default();
         Housekeeper {
-            folder,
+            folder: snapshots.folder().clone(),
             pool,
-            space_gauge,
-            kept: kept_snapshots,
+            space_gauge: Arc::default(),
+            kept,
+            updates,
             reserve,
             snapshots,
-            verified_index,
-            quota_exceeded_at: Cell::default(),
+            verified_index: 0,
+            quota_exceeded_at: None,
             last_error: None,
         }
     }
 
-    /// Runs until all senders are dropped. Each message lists the snapshots to keep from then on.
-    pub(crate) fn run(mut self, updates: &Receiver<KeptSnapshots>) {
+    /// Runs until the log thread has stopped.
+    pub(crate) fn run(mut self) {
         loop {
             self.maintain_or_warn();
-            match updates.recv_timeout(CHECK_INTERVAL) {
+            match self.updates.recv_timeout(CHECK_INTERVAL) {
                 Ok(snapshots) => self.kept = snapshots,
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -96,7 +96,10 @@ impl Housekeeper {
     }
 
     /// Performs all pending maintenance.
-    pub(crate) fn maintain(&self) -> io::Result<()> {
+    pub(crate) fn maintain(&mut self) -> io::Result<()> {
+        if let Some(snapshots) = self.updates.try_iter().last() {
+            self.kept = snapshots;
+        }
         // Delete old files first, because the new segment may need their space.
         let deleted = self.delete_obsolete();
         let prepared = self.prepare();
@@ -108,14 +111,14 @@ impl Housekeeper {
     ///
     /// There is no way to query the remaining quota. The only test is to write a whole segment, so
     /// back off after a failure instead of retrying every second.
-    fn prepare(&self) -> io::Result<()> {
-        if self.quota_exceeded_at.get().is_some_and(|at| at.elapsed() < QUOTA_RETRY_DELAY) {
+    fn prepare(&mut self) -> io::Result<()> {
+        if self.quota_exceeded_at.is_some_and(|at| at.elapsed() < QUOTA_RETRY_DELAY) {
             return Err(ErrorKind::QuotaExceeded.into());
         }
         let prepared = self.pool.prepare();
         let is_over_quota =
             prepared.as_ref().is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded);
-        self.quota_exceeded_at.set(if is_over_quota { Some(Instant::now()) } else { None });
+        self.quota_exceeded_at = if is_over_quota { Some(Instant::now()) } else { None };
         prepared
     }
 
@@ -130,7 +133,7 @@ impl Housekeeper {
         };
         // An exceeded quota counts as a full disk. The file system's free space does not show it.
         let free_bytes =
-            if self.quota_exceeded_at.get().is_some() { 0 } else { self.folder.free_bytes()? };
+            if self.quota_exceeded_at.is_some() { 0 } else { self.folder.free_bytes()? };
         self.space_gauge.set(free_bytes, reserve);
         Ok(())
     }
@@ -141,9 +144,7 @@ impl Housekeeper {
         let mut bytes = 0;
         for name in self.folder.names()? {
             let index = Descriptor::index_in(name.strip_suffix(PART_SUFFIX).unwrap_or(&name));
-            let is_temporary =
-                name.strip_suffix(NEW_SUFFIX).is_some_and(|number| number.parse::<u64>().is_ok());
-            if is_temporary || index.is_some_and(|index| index > newest_index) {
+            if is_temporary(&name) || index.is_some_and(|index| index > newest_index) {
                 // The file may have just been renamed.
                 bytes += self.folder.open(&name).and_then(|file| file.length()).unwrap_or(0);
             }
@@ -152,12 +153,12 @@ impl Housekeeper {
     }
 
     /// Deletes the snapshots and segments that a restart no longer needs.
-    fn delete_obsolete(&self) -> io::Result<()> {
-        let Some(newest) = &self.kept.newest else { return Ok(()) };
+    fn delete_obsolete(&mut self) -> io::Result<()> {
+        let Some(newest) = self.kept.newest.clone() else { return Ok(()) };
 
         // If space is short, drop the older snapshot too, but first verify the newest one, which
         // becomes the only copy of the data.
-        let can_drop_older = self.space_gauge.is_short() && self.is_intact(newest);
+        let can_drop_older = self.space_gauge.is_short() && self.is_intact(&newest);
         let older_snapshot = if can_drop_older { None } else { self.kept.older.as_ref() };
         let mut retained_names = vec![newest.file_name()];
         if let Some(older_snapshot) = older_snapshot {
@@ -185,10 +186,10 @@ impl Housekeeper {
     }
 
     /// Returns whether a snapshot is readable and undamaged. An intact one is read only once.
-    fn is_intact(&self, snapshot: &Descriptor) -> bool {
-        if self.verified_index.get() != snapshot.index && self.snapshots.check(snapshot).is_ok() {
-            self.verified_index.set(snapshot.index);
+    fn is_intact(&mut self, snapshot: &Descriptor) -> bool {
+        if self.verified_index != snapshot.index && self.snapshots.check(snapshot).is_ok() {
+            self.verified_index = snapshot.index;
         }
-        self.verified_index.get() == snapshot.index
+        self.verified_index == snapshot.index
     }
 }

@@ -9,8 +9,8 @@
 use crate::error::io_context;
 use crate::files::{Folder, RealFolder};
 use crate::identity::{self, IdentityFile};
-use crate::open::{read_segment, scan_log};
 use crate::record::{KeptSnapshots, Record, Records};
+use crate::scan::{choose_snapshot, read_segment, scan_log};
 use crate::segment::{HEAD, Segment};
 use crate::{Descriptor, Identity, OpenError, Snapshots, pool};
 use raft::core::{Hard, Index};
@@ -99,7 +99,7 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
             hard = scanned.replay.hard();
             committed = scanned.tail.committed;
             kept_snapshots = scanned.replay.kept();
-            scanned.replay.finish(|snapshot| snapshots.check(snapshot), |_| {}).err()
+            choose_snapshot(scanned.replay, &snapshots, |_| {}).err().map(|error| error.to_string())
         }
         Err(error) => Some(error.to_string()),
     };
@@ -138,6 +138,7 @@ fn list_snapshots(
     for file in files {
         let descriptor = referenced.iter().find(|descriptor| descriptor.file_name() == file);
         let damage = descriptor.and_then(|descriptor| snapshots.check(descriptor).err());
+        let damage = damage.map(|error| error.to_string());
         infos.push(SnapshotInfo { file, referenced: descriptor.is_some(), damage });
     }
     infos

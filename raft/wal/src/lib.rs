@@ -33,7 +33,7 @@
 //!
 //! Invariants
 //! - Data covered by a completed sync survives any crash. If such data is missing, the directory is
-//!   rejected.
+//!   rejected. But an older or truncated copy of the last used segment can look like a crash.
 //! - Unsynced writes may be lost, but if one is lost, so are all later ones.
 //! - A rejected directory is left unchanged.
 //! - A write that no correct Raft makes, such as a second vote in one term, fails the next sync and
@@ -54,6 +54,7 @@ mod files;
 mod housekeeper;
 mod identity;
 mod inspect;
+mod lock;
 pub mod memory;
 mod metadata;
 mod open;
@@ -63,6 +64,7 @@ pub mod record;
 pub mod recover;
 pub mod recovery;
 pub mod replay;
+mod scan;
 pub mod segment;
 mod snapshots;
 mod space;

@@ -88,10 +88,6 @@ impl LogMetadata {
         start
     }
 
-    pub(crate) fn kept(&self) -> &KeptSnapshots {
-        &self.kept
-    }
-
     pub(crate) fn last_index(&self) -> Index {
         self.base.index + self.sizes.len() as Index
     }

@@ -7,24 +7,25 @@
 //!
 //! A new log is never created in a directory that a server has already used.
 
-use crate::entries::{Entries, Extents};
+use crate::entries::Entries;
 use crate::error::io_context;
 use crate::files::{Folder, is_full};
-use crate::identity::IdentityFile;
-use crate::metadata::{LogMetadata, Summary};
-use crate::pool::{self, FREE_SEGMENT, OpenSegment, Pool, UsedSegment};
-use crate::record::{Record, Records};
-use crate::recover::recover;
-use crate::recovery::{Damage, Recovery, Tail};
-use crate::replay::{RecoveredState, Replay};
-use crate::segment::{Batch, HEAD, Segment, SegmentHeader};
-use crate::snapshots::{NEW_SUFFIX, Snapshots};
+use crate::housekeeper::Housekeeper;
+use crate::identity::{self, IdentityFile};
+use crate::metadata::Summary;
+use crate::pool::{self, FREE_SEGMENT, OpenSegment, Pool, UNFINISHED_SEGMENT};
+use crate::recovery::Tail;
+use crate::replay::RecoveredState;
+use crate::scan::{ScannedLog, choose_snapshot, file_error, read_segment, scan_log};
+use crate::segment::{HEAD, SegmentHeader};
+use crate::snapshots::{Snapshots, is_temporary};
+use crate::thread::LogThread;
+use crate::write_buffer::WriteBuffer;
 use crate::writer::Writer;
-use crate::{Fault, Identity, OpenError};
-use raft::core::{Index, Saved};
-use std::collections::VecDeque;
-use std::io::{self, ErrorKind};
-use std::sync::Arc;
+use crate::{Descriptor, Identity, OpenError};
+use raft::core::Saved;
+use std::io;
+use std::sync::{Arc, mpsc};
 
 /// Storage options.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,26 +50,13 @@ impl Default for Options {
 
 /// An open log whose threads have not been started yet.
 pub(crate) struct OpenLog {
-    pub(crate) pool: Arc<Pool>,
-    pub(crate) writer: Writer,
-    pub(crate) snapshots: Snapshots,
+    pub(crate) write_buffer: WriteBuffer,
+    pub(crate) log: LogThread,
+    pub(crate) housekeeper: Housekeeper,
     /// The recovered state, without its entries.
     pub(crate) saved: Saved,
     pub(crate) entries: Entries,
-    pub(crate) metadata: LogMetadata,
     pub(crate) incarnation: u32,
-    /// The highest commit index recorded in the log.
-    pub(crate) committed: Index,
-}
-
-/// The result of reading all segments.
-pub(crate) struct ScannedLog {
-    pub(crate) replay: Replay,
-    pub(crate) extents: Extents,
-    pub(crate) tail: Tail,
-    pub(crate) used_segments: VecDeque<UsedSegment>,
-    /// The segments after the end of the log.
-    pub(crate) later_segments: Vec<u64>,
 }
 
 /// Opens the log in a directory that the caller has locked.
@@ -83,25 +71,59 @@ pub(crate) fn open(
     };
     owner.check(identity, &**folder)?;
 
-    let snapshots = Snapshots::new(folder.clone(), owner.disk);
-    if owner.incarnation == 0 {
-        create_log(folder, owner, snapshots, options)
+    let is_new = owner.incarnation == 0;
+    let ScannedLog { replay, extents, tail, used_segments, later_segments } = if is_new {
+        check_never_used(&**folder, owner.disk)?;
+        ScannedLog::default()
     } else {
-        resume_log(folder, owner, snapshots, options)
-    }
+        scan_log(&**folder, owner.disk)?
+    };
+    let snapshots = Snapshots::new(folder.clone(), owner.disk);
+    let RecoveredState { saved, metadata } = choose_snapshot(replay, &snapshots, |reason| {
+        tracing::warn!(
+            "{reason}. The previous snapshot and the log contain the same data, so the server is \
+             recovering from them instead"
+        );
+    })?;
+    let entries = Entries { folder: folder.clone(), extents, base: metadata.base.index };
+    let summary = metadata.summary();
+    let committed = tail.committed.min(metadata.last_index());
+
+    // Everything from here on modifies the directory.
+    let owner = IdentityFile { incarnation: owner.incarnation.saturating_add(1), ..owner };
+    let pool = Pool::new(
+        folder.clone(),
+        owner.disk,
+        options.segment_bytes,
+        used_segments,
+        tail.segment + 1,
+    );
+    let pool = Arc::new(pool);
+    let writer = if is_new {
+        create_log(&**folder, &owner, pool.clone(), options)?
+    } else {
+        write_identity(&**folder, &owner, &later_segments)?;
+        remove_unused_files(&**folder, &pool, &later_segments)
+            .and_then(|()| resume_writer(pool.clone(), &tail, &summary, options))
+            .map_err(io_context("reopen the log in", &folder.path("")))?
+    };
+
+    let (to_housekeeper, updates) = mpsc::channel();
+    let kept = summary.kept.clone();
+    let housekeeper =
+        Housekeeper::new(pool, kept, updates, options.reserve_bytes, snapshots.clone());
+    let log = LogThread::new(writer, snapshots, to_housekeeper, summary, committed);
+    let write_buffer = WriteBuffer::new(metadata, committed);
+    Ok(OpenLog { write_buffer, log, housekeeper, saved, entries, incarnation: owner.incarnation })
 }
 
 /// Initializes the identity of a directory that does not belong to a server yet.
 fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFile, OpenError> {
     let io_error = |error| io_context("use", &folder.path(""))(error);
     let names = folder.names().map_err(io_error)?;
-    if names.iter().any(|name| name.ends_with(".segment") || name.ends_with(".snapshot")) {
-        let reason = "the file is missing, but the directory contains a log".to_owned();
-        return Err(OpenError::Damaged {
-            file: folder.path(crate::identity::FILE),
-            byte: None,
-            what: reason,
-        });
+    if names.iter().any(|name| holds_data(name) || name == FREE_SEGMENT) {
+        let reason = "the file is missing, but the directory contains a log";
+        return Err(file_error(folder, identity::FILE, None, reason.into()));
     }
 
     let owner = IdentityFile {
@@ -113,106 +135,72 @@ fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFil
     Ok(owner)
 }
 
+/// Checks that the directory contains no more than a failed first start leaves: the first batch.
+fn check_never_used(folder: &dyn Folder, disk: u64) -> Result<(), OpenError> {
+    let names = folder.names().map_err(io_context("read", &folder.path("")))?;
+    for name in names.iter().filter(|name| holds_data(name)) {
+        let is_first = pool::segment_number(name) == Some(1);
+        if !is_first || read_segment(folder, disk, 1)?.batches_after(HEAD).count() > 1 {
+            let reason = "the file is from before the first start, but the log has been used";
+            return Err(file_error(folder, identity::FILE, None, reason.into()));
+        }
+    }
+    Ok(())
+}
+
+/// Whether a file is a segment or a snapshot, and not an operator's.
+fn holds_data(name: &str) -> bool {
+    pool::segment_number(name).is_some() || Descriptor::index_in(name).is_some()
+}
+
 /// Whether a file is a snapshot or a segment that was being written, and not an operator's.
 fn is_unfinished(name: &str) -> bool {
-    name.strip_suffix(NEW_SUFFIX)
-        .is_some_and(|stem| stem == FREE_SEGMENT || stem.parse::<u64>().is_ok())
+    name == UNFINISHED_SEGMENT || is_temporary(name)
 }
 
 /// Creates an empty log. Starts over if a crash interrupted an earlier attempt.
 fn create_log(
-    folder: &Arc<dyn Folder>,
-    owner: IdentityFile,
-    snapshots: Snapshots,
+    folder: &dyn Folder,
+    owner: &IdentityFile,
+    pool: Arc<Pool>,
     options: &Options,
-) -> Result<OpenLog, OpenError> {
-    let (pool, writer) = create_segments(folder, owner.disk, options)
+) -> Result<Writer, OpenError> {
+    let writer = free_space(folder, &[1])
+        .and_then(|()| Writer::begin(pool, options.fsync))
         .map_err(io_context("create a log in", &folder.path("")))?;
-
     // Write the incarnation last. While it is 0, a restart discards the partial log.
-    IdentityFile { incarnation: 1, ..owner }.write(&**folder)?;
-
-    let entries = Entries { folder: folder.clone(), extents: Extents::default(), base: 0 };
-    let saved = Saved::default();
-    let metadata = LogMetadata::default();
-    Ok(OpenLog { pool, writer, snapshots, saved, entries, metadata, incarnation: 1, committed: 0 })
+    owner.write(folder)?;
+    Ok(writer)
 }
 
-/// Removes what an earlier attempt has left, and begins the first segment.
-fn create_segments(
-    folder: &Arc<dyn Folder>,
-    disk: u64,
-    options: &Options,
-) -> io::Result<(Arc<Pool>, Writer)> {
-    for name in &folder.names()? {
-        if pool::segment_number(name).is_some() || name == FREE_SEGMENT || is_unfinished(name) {
-            folder.remove(name)?;
-        }
-    }
-    folder.sync()?;
-
-    let pool = Arc::new(Pool::new(folder.clone(), disk, options.segment_bytes, VecDeque::new(), 1));
-    Ok((pool.clone(), Writer::begin(pool, options.fsync)?))
-}
-
-/// Opens an existing log.
-fn resume_log(
-    folder: &Arc<dyn Folder>,
-    owner: IdentityFile,
-    snapshots: Snapshots,
-    options: &Options,
-) -> Result<OpenLog, OpenError> {
-    let path = folder.path("");
-    let ScannedLog { replay, extents, tail, used_segments, mut later_segments } =
-        scan_log(&**folder, owner.disk)?;
-
-    // Choose the snapshot to start from.
-    let warn = |reason: &str| {
-        tracing::warn!(
-            "{reason}. The previous snapshot and the log contain the same data, so the server is \
-             recovering from them instead"
-        );
-    };
-    let RecoveredState { saved, metadata } = replay
-        .finish(|snapshot| snapshots.check(snapshot), warn)
-        .map_err(|reason| directory_error(&**folder, reason))?;
-    let entries = Entries { folder: folder.clone(), extents, base: metadata.base.index };
-
-    // Everything from here on modifies the directory.
-    let incarnation = owner.incarnation.saturating_add(1);
-    let owner = IdentityFile { incarnation, ..owner };
-    write_identity(&**folder, &owner, &mut later_segments)?;
-
-    let next_segment = tail.segment + 1;
-    let pool =
-        Pool::new(folder.clone(), owner.disk, options.segment_bytes, used_segments, next_segment);
-    let pool = Arc::new(pool);
-    let writer = remove_unused_files(&**folder, &pool, &later_segments)
-        .and_then(|()| resume_writer(pool.clone(), &tail, &metadata.summary(), options))
-        .map_err(io_context("reopen the log in", &path))?;
-
-    let committed = tail.committed.min(metadata.last_index());
-    Ok(OpenLog { pool, writer, snapshots, saved, entries, metadata, incarnation, committed })
-}
-
-/// Writes the identity file. If the disk is full, makes room by removing `later_segments`, which
-/// hold no part of the log.
+/// Writes the identity file. If the disk is full, first removes what holds no part of the log.
 fn write_identity(
     folder: &dyn Folder,
     owner: &IdentityFile,
-    later_segments: &mut Vec<u64>,
+    later_segments: &[u64],
 ) -> Result<(), OpenError> {
-    let written = owner.write(folder);
-    let is_disk_full = matches!(&written, Err(OpenError::Io { why, .. }) if is_full(why));
-    if !is_disk_full || later_segments.is_empty() {
-        return written;
+    match owner.write(folder) {
+        Err(OpenError::Io { why, .. }) if is_full(&why) => {
+            free_space(folder, later_segments)
+                .map_err(io_context("free disk space in", &folder.path("")))?;
+            owner.write(folder)
+        }
+        written => written,
     }
+}
 
-    while let Some(number) = later_segments.pop() {
-        let removed = folder.remove(&pool::file_name(number)).and_then(|()| folder.sync());
-        removed.map_err(io_context("free disk space in", &folder.path("")))?;
+/// Removes these segments, the spare one, and unfinished files.
+fn free_space(folder: &dyn Folder, segments: &[u64]) -> io::Result<()> {
+    // Remove the last segment first, so that there is never a gap.
+    for name in folder.names()?.iter().rev() {
+        let is_listed = pool::segment_number(name).is_some_and(|number| segments.contains(&number));
+        if is_listed || name == FREE_SEGMENT || is_unfinished(name) {
+            folder.remove(name)?;
+            folder.sync()?;
+        }
     }
-    owner.write(folder)
+    // A process that crashed may have left other names unsynced.
+    folder.sync()
 }
 
 /// Removes unfinished files, and retires the segments after the end of the log.
@@ -235,136 +223,11 @@ fn resume_writer(
     options: &Options,
 ) -> io::Result<Writer> {
     let file = pool.open(tail.segment)?;
+    if file.length()? < pool.length() {
+        // A segment that is shorter than the next one could be taken for a truncated one.
+        file.write_at(pool.length() - 1, &[0])?;
+    }
     let header = SegmentHeader::decode(&file.read_at(0, HEAD as u64)?).map_err(io::Error::other)?;
     let segment = OpenSegment { number: tail.segment, salt: header.salt, file };
     Writer::resume(pool, segment, tail, summary, options.fsync)
-}
-
-/// Returns the state that a restarted server would recover, without changing anything.
-pub(crate) fn read_saved(
-    folder: &Arc<dyn Folder>,
-    snapshots: &Snapshots,
-) -> Result<(Saved, Entries), OpenError> {
-    let ScannedLog { replay, extents, .. } = scan_log(&**folder, snapshots.disk())?;
-    let RecoveredState { saved, metadata } = replay
-        .finish(|snapshot| snapshots.check(snapshot), |error| tracing::warn!("{error}"))
-        .map_err(|reason| directory_error(&**folder, reason))?;
-    Ok((saved, Entries { folder: folder.clone(), extents, base: metadata.base.index }))
-}
-
-/// What the batches that recovery has accepted so far amount to.
-#[derive(Default)]
-struct AcceptedBatches {
-    replay: Replay,
-    extents: Extents,
-    used_segments: VecDeque<UsedSegment>,
-}
-
-impl AcceptedBatches {
-    /// Replays a batch's records, and notes where its entries are.
-    fn add(&mut self, segment: &Segment, batch: &Batch<'_>) -> Result<(), Fault> {
-        // The index up to which the batch leaves the earlier entries alone.
-        let mut unchanged = self.replay.last_index();
-        for (position, record) in Records(batch.records).enumerate() {
-            let record = record?;
-            let is_entry = matches!(record, Record::Entry { .. });
-            self.replay.apply(record)?;
-
-            let last = self.replay.last_index();
-            // An entry may have replaced another one at its index, so that index counts as changed.
-            unchanged = unchanged.min(if is_entry { last - 1 } else { last });
-            // A segment's first record states the last index before the segment.
-            if position == 0 && batch.begin == HEAD {
-                self.used_segments
-                    .push_back(UsedSegment { number: segment.number, previous_index: last });
-            }
-        }
-        self.extents.add(segment, batch, unchanged, self.replay.last_index());
-        Ok(())
-    }
-}
-
-/// Reads all segments in order.
-pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, OpenError> {
-    let names = folder.names().map_err(io_context("read", &folder.path("")))?;
-    let numbers: Vec<u64> = names.iter().filter_map(|name| pool::segment_number(name)).collect();
-    let (Some(first), Some(last)) = (numbers.first(), numbers.last()) else {
-        return Err(directory_error(folder, "the directory contains no log".to_owned()));
-    };
-
-    // Read each segment only when recovery asks for it, and stop at the first error.
-    let mut read_error = None;
-    let segments = (*first..=*last).map_while(|number| match read_segment(folder, disk, number) {
-        Ok(segment) => Some(segment),
-        Err(error) => {
-            read_error = Some(error);
-            None
-        }
-    });
-
-    let mut accepted = AcceptedBatches::default();
-    let mut on_batch = |segment: &Segment, batch: &Batch<'_>| accepted.add(segment, batch);
-    let mut log = Recovery::new(&mut on_batch);
-    let recovered = recover(segments, &mut log);
-    let tail = log.tail;
-
-    // Report a read error first. It cuts the list of segments short, which recovery may have
-    // mistaken for damage or for the end of the log.
-    if let Some(error) = read_error {
-        return Err(error);
-    }
-    recovered.map_err(|Damage { segment, at, what }| {
-        file_error(folder, &pool::file_name(segment), Some(at as u64), what)
-    })?;
-
-    let AcceptedBatches { replay, extents, used_segments } = accepted;
-    let later_segments = numbers.into_iter().filter(|number| *number > tail.segment).collect();
-    Ok(ScannedLog { replay, extents, tail, used_segments, later_segments })
-}
-
-/// Reads a segment and checks that its header matches its name and this disk.
-pub(crate) fn read_segment(
-    folder: &dyn Folder,
-    disk: u64,
-    number: u64,
-) -> Result<Segment, OpenError> {
-    let name = pool::file_name(number);
-    let path = folder.path(&name);
-    let bytes = match folder.open(&name).and_then(|file| file.read_at(0, u64::MAX)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            return Err(file_error(folder, &name, None, "the segment is missing".into()));
-        }
-        bytes => bytes.map_err(io_context("read", &path))?,
-    };
-
-    let header = check_header(&bytes, disk, number)
-        .map_err(|kind| file_error(folder, &name, Some(0), kind))?;
-    Ok(Segment { number, salt: header.salt, bytes })
-}
-
-fn check_header(bytes: &[u8], disk: u64, number: u64) -> Result<SegmentHeader, Fault> {
-    let header = SegmentHeader::decode(bytes)?;
-    if header.disk != disk {
-        return Err("the segment belongs to another disk".into());
-    }
-    if header.number != number {
-        let reason =
-            format!("the file contains segment {}, which does not match its name", header.number);
-        return Err(reason.into());
-    }
-    Ok(header)
-}
-
-/// Returns the error for damage that is not in any one file.
-fn directory_error(folder: &dyn Folder, reason: String) -> OpenError {
-    OpenError::Damaged { file: folder.path(""), byte: None, what: reason }
-}
-
-fn file_error(folder: &dyn Folder, name: &str, offset: Option<u64>, fault: Fault) -> OpenError {
-    match fault {
-        Fault::Newer => OpenError::Newer(folder.path(name)),
-        Fault::Damaged(reason) => {
-            OpenError::Damaged { file: folder.path(name), byte: offset, what: reason }
-        }
-    }
 }

@@ -23,12 +23,14 @@ use crate::segment::{HEAD, SegmentHeader};
 use raft::core::Index;
 use std::collections::VecDeque;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 /// The name of a file that can be reused as a segment.
 pub(crate) const FREE_SEGMENT: &str = "free.segment";
+/// The name of that file while it is being filled.
+pub(crate) const UNFINISHED_SEGMENT: &str = "free.segment.new";
 /// New files are filled with zeros in blocks of this size.
 const FILL_BLOCK: u64 = 1 << 20;
 
@@ -52,15 +54,14 @@ pub(crate) struct Pool {
     disk: u64,
     /// The length of a new segment in bytes.
     length: u64,
-    /// Whether the server's thread is waiting for the housekeeper.
-    is_unthrottled: AtomicBool,
+    /// The number of threads that are waiting for the next segment or for the housekeeper.
+    waiters: AtomicUsize,
     /// Held while files are created or retired, which can be slow.
     files: Mutex<()>,
     /// Held only briefly.
     state: Mutex<State>,
 }
 
-#[derive(Default)]
 struct State {
     used_segments: VecDeque<UsedSegment>,
     /// The next segment, if it is ready.
@@ -80,13 +81,6 @@ pub fn segment_number(name: &str) -> Option<u64> {
     digits.parse().ok().filter(|number| self::file_name(*number) == name)
 }
 
-/// Whether the log is waiting for the segment that is being created.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Urgency {
-    None,
-    Urgent,
-}
-
 impl Pool {
     /// Creates a pool. `next` is the number of the next segment to be created.
     pub(crate) fn new(
@@ -97,19 +91,12 @@ impl Pool {
         next: u64,
     ) -> Pool {
         let state = Mutex::new(State { used_segments: used, ready: None, next });
-        Pool {
-            folder,
-            disk,
-            length,
-            is_unthrottled: AtomicBool::new(false),
-            files: Mutex::new(()),
-            state,
-        }
+        Pool { folder, disk, length, waiters: AtomicUsize::new(0), files: Mutex::new(()), state }
     }
 
     /// Stops throttling file operations, because the server's thread waits for them.
     pub(crate) fn stop_throttling(&self) {
-        self.is_unthrottled.store(true, Ordering::Relaxed);
+        self.waiters.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn length(&self) -> u64 {
@@ -130,7 +117,7 @@ impl Pool {
     pub(crate) fn prepare(&self) -> io::Result<()> {
         let _guard = self.lock_files();
         if self.state().ready.is_none() {
-            let segment = self.create_next(Urgency::None)?;
+            let segment = self.create_next()?;
             self.state().ready = Some(segment);
         }
         Ok(())
@@ -141,17 +128,11 @@ impl Pool {
         if let Some(ready) = self.state().ready.take() {
             return Ok(ready);
         }
-        let _guard = self.lock_files();
-        // The housekeeper may have created it in the meantime.
-        let ready = self.state().ready.take();
-        ready.map_or_else(|| self.create_next(Urgency::Urgent), Ok)
-    }
-
-    fn create_next(&self, urgency: Urgency) -> io::Result<OpenSegment> {
-        let number = self.state().next;
-        let segment = self.create_segment(number, urgency)?;
-        self.state().next += 1;
-        Ok(segment)
+        self.waiters.fetch_add(1, Ordering::Relaxed);
+        let prepared = self.prepare();
+        self.waiters.fetch_sub(1, Ordering::Relaxed);
+        prepared?;
+        Ok(self.state().ready.take().expect("only the log's writer takes segments"))
     }
 
     /// Opens an existing segment.
@@ -194,8 +175,7 @@ impl Pool {
             // An earlier attempt has already removed it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             length => {
-                let has_spare = self.folder.names()?.iter().any(|name| name == FREE_SEGMENT);
-                if length? == self.length && may_recycle && !has_spare {
+                if length? == self.length && may_recycle && !self.has_spare() {
                     self.folder.rename(&name, FREE_SEGMENT)?;
                 } else {
                     self.folder.remove(&name)?;
@@ -207,10 +187,17 @@ impl Pool {
         self.folder.sync()
     }
 
-    fn create_segment(&self, number: u64, urgency: Urgency) -> io::Result<OpenSegment> {
+    /// Whether a file of the right length can be reused. Any other file of that name is replaced.
+    fn has_spare(&self) -> bool {
+        let length = self.folder.open(FREE_SEGMENT).and_then(|file| file.length());
+        length.is_ok_and(|length| length == self.length)
+    }
+
+    fn create_next(&self) -> io::Result<OpenSegment> {
+        let number = self.state().next;
         let head = SegmentHeader { disk: self.disk, number, salt: self.folder.random_u64()? };
-        if !self.folder.names()?.iter().any(|name| name == FREE_SEGMENT) {
-            self.preallocate(urgency)?;
+        if !self.has_spare() {
+            self.preallocate()?;
         }
 
         let file = self.folder.open(FREE_SEGMENT)?;
@@ -220,12 +207,13 @@ impl Pool {
         self.folder.rename(FREE_SEGMENT, &file_name(number))?;
         self.folder.sync()?;
         file.expect_small_writes();
+        self.state().next += 1;
         Ok(OpenSegment { number, salt: head.salt, file })
     }
 
     /// Creates a zero-filled file. It is renamed into place last, so a file with the final name
     /// always has the full length.
-    fn preallocate(&self, urgency: Urgency) -> io::Result<()> {
+    fn preallocate(&self) -> io::Result<()> {
         // Filling the disk completely would take space that other files need now.
         if self.folder.free_bytes()? < self.length {
             return Err(io::Error::new(
@@ -234,27 +222,26 @@ impl Pool {
             ));
         }
 
-        let new = format!("{FREE_SEGMENT}.new");
-        let filled = self.folder.create(&new).and_then(|file| self.fill(&*file, urgency));
+        let filled = self.folder.create(UNFINISHED_SEGMENT).and_then(|file| self.fill(&*file));
         if filled.is_err() {
             // Report the first error.
-            let _ = self.folder.remove(&new);
+            let _ = self.folder.remove(UNFINISHED_SEGMENT);
         }
         filled?;
 
-        self.folder.rename(&new, FREE_SEGMENT)?;
+        self.folder.rename(UNFINISHED_SEGMENT, FREE_SEGMENT)?;
         self.folder.sync()
     }
 
     /// Fills a file with zeros. Unless the log is waiting for the file, the writes are throttled,
     /// because a log sync waits for all outstanding writes and could otherwise take a second.
-    fn fill(&self, file: &dyn Blob, urgency: Urgency) -> io::Result<()> {
+    fn fill(&self, file: &dyn Blob) -> io::Result<()> {
         let zeros = vec![0; FILL_BLOCK.min(self.length) as usize];
         for offset in (0..self.length).step_by(zeros.len()) {
             let start = Instant::now();
             let block_len = (self.length - offset).min(FILL_BLOCK);
             file.write_at(offset, &zeros[..block_len as usize])?;
-            if urgency == Urgency::None && !self.is_unthrottled.load(Ordering::Relaxed) {
+            if self.waiters.load(Ordering::Relaxed) == 0 {
                 file.sync()?;
                 // Sleep twice as long as the write took, to use the disk only a third of the time.
                 std::thread::sleep(2 * start.elapsed());

@@ -4,8 +4,7 @@
 //! Invariant: the result contains only committed entries. The disk may also contain uncommitted
 //! entries that have since been replaced in memory, so an index alone does not identify an entry.
 
-use crate::files::Folder;
-use crate::open::read_saved;
+use crate::scan::{choose_snapshot, scan_log};
 use crate::{Entries, OpenError, Snapshots};
 use raft::core::{Change, Index, Saved};
 use std::sync::Arc;
@@ -14,7 +13,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Reads a running server's disk from any thread. See [`Wal::reader`](crate::Wal::reader).
 #[derive(Clone)]
 pub struct DiskReader {
-    pub(crate) folder: Arc<dyn Folder>,
     pub(crate) snapshots: Snapshots,
     /// The highest index that is known to be committed and is in the log's files.
     pub(crate) committed: Arc<AtomicU64>,
@@ -28,15 +26,13 @@ impl DiskReader {
     /// Returns an error if the directory cannot be read, or if it changed too often during the
     /// read. In the latter case, retry.
     pub fn read(&self) -> Result<Saved, OpenError> {
-        // Load the commit index first, because the files can only gain entries after that.
-        let committed: Index = self.committed.load(Ordering::Acquire);
         let read = || {
-            let (saved, entries) = read_saved(&self.folder, &self.snapshots)?;
-            entries.add_to(saved)
+            let (saved, entries, committed) = self.read_lazily()?;
+            entries.add_to(saved).map(|saved| (saved, committed))
         };
         // Try three times. If the server starts a new segment during a read, the end of the old one
         // may appear to be missing.
-        let mut saved = read().or_else(|_| read()).or_else(|_| read())?;
+        let (mut saved, committed) = read().or_else(|_| read()).or_else(|_| read())?;
 
         if committed < saved.log.last_index() {
             saved.log.rewrite(&Change { from: committed + 1, entries: Vec::new() });
@@ -50,8 +46,13 @@ impl DiskReader {
     /// # Errors
     /// Returns an error if the directory cannot be read, or if it changed during the read.
     pub fn read_lazily(&self) -> Result<(Saved, Entries, Index), OpenError> {
+        // Load the commit index first, because the files can only gain entries after that.
         let committed = self.committed.load(Ordering::Acquire);
-        let (saved, entries) = read_saved(&self.folder, &self.snapshots)?;
-        Ok((saved, entries, committed))
+        let folder = self.snapshots.folder().clone();
+        let log = scan_log(&*folder, self.snapshots.disk())?;
+        let warn = |reason: &str| tracing::warn!("{reason}");
+        let state = choose_snapshot(log.replay, &self.snapshots, warn)?;
+        let entries = Entries { folder, extents: log.extents, base: state.metadata.base.index };
+        Ok((state.saved, entries, committed))
     }
 }

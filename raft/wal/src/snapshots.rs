@@ -17,9 +17,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The file name suffix of a snapshot that is being written.
-pub(crate) const NEW_SUFFIX: &str = ".new";
+const NEW_SUFFIX: &str = ".new";
 /// The file name suffix of a snapshot that is being received.
 pub(crate) const PART_SUFFIX: &str = ".part";
+
+/// Whether a file is a snapshot that is being written.
+pub(crate) fn is_temporary(name: &str) -> bool {
+    name.strip_suffix(NEW_SUFFIX).is_some_and(|number| number.parse::<u64>().is_ok())
+}
 
 /// The snapshots in a server's data directory. Clones refer to the same directory.
 #[derive(Clone)]
@@ -39,6 +44,10 @@ impl Snapshots {
     /// is stored in each of its files.
     pub fn disk(&self) -> u64 {
         self.inner.disk
+    }
+
+    pub(crate) fn folder(&self) -> &Arc<dyn Folder> {
+        &self.inner.folder
     }
 
     pub(crate) fn new(folder: Arc<dyn Folder>, disk: u64) -> Snapshots {
@@ -115,16 +124,20 @@ impl Snapshots {
     }
 
     fn open_file(&self, descriptor: &Descriptor) -> io::Result<Box<dyn Blob>> {
-        let file = self.inner.folder.open(&descriptor.file_name())?;
-        check_header(&*file, self.inner.disk, descriptor)
-            .map_err(|error| self.add_path(descriptor, error))?;
+        let add_path = |error| self.add_path(descriptor, error);
+        let file = self.inner.folder.open(&descriptor.file_name()).map_err(add_path)?;
+        check_header(&*file, self.inner.disk, descriptor).map_err(add_path)?;
         Ok(file)
     }
 
     /// Adds the path of the snapshot's file to an error.
     fn add_path(&self, descriptor: &Descriptor, error: io::Error) -> io::Error {
         let path = self.inner.folder.path(&descriptor.file_name());
-        io::Error::new(error.kind(), format!("snapshot {}: {error}", path.display()))
+        let message = match error.kind() {
+            io::ErrorKind::NotFound => format!("the snapshot {} is missing", path.display()),
+            _ => format!("snapshot {}: {error}", path.display()),
+        };
+        io::Error::new(error.kind(), message)
     }
 
     /// Returns up to `limit` bytes of the state, starting at `offset`, to send to a server that is
@@ -158,20 +171,17 @@ impl Snapshots {
     /// Returns an error if the disk fails.
     pub fn receive(&self, descriptor: &Descriptor) -> io::Result<SnapshotReceiver> {
         let name = format!("{}{PART_SUFFIX}", descriptor.file_name());
-        let mut is_resumed = false;
-        let is_part =
-            |name: &String| name.strip_suffix(PART_SUFFIX).and_then(Descriptor::index_in).is_some();
-        for other in self.inner.folder.names()?.into_iter().filter(is_part) {
-            if other == name {
-                is_resumed = true;
-            } else {
-                self.inner.folder.remove(&other)?;
+        let folder = self.folder();
+        let names = folder.names()?;
+        for other in &names {
+            let is_part = other.strip_suffix(PART_SUFFIX).and_then(Descriptor::index_in).is_some();
+            if is_part && *other != name {
+                folder.remove(other)?;
             }
         }
 
-        let folder = &self.inner.folder;
-        let chunks = if is_resumed {
-            ChunkedFile::resume(folder.open(&name)?)?
+        let chunks = if names.contains(&name) {
+            ChunkedFile::resume(folder.open(&name)?)
         } else {
             ChunkedFile::begin(folder.create(&name)?)
         };
@@ -184,27 +194,16 @@ impl Snapshots {
         })
     }
 
-    /// Reads the complete snapshot and returns a description of any damage.
-    pub(crate) fn check(&self, descriptor: &Descriptor) -> Result<(), String> {
-        let check_result =
-            self.open(descriptor).and_then(|mut state| io::copy(&mut state, &mut io::sink()));
-        match check_result {
-            Ok(_) => Ok(()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!(
-                "the snapshot {} is missing",
-                self.inner.folder.path(&descriptor.file_name()).display()
-            )),
-            Err(error) => Err(error.to_string()),
-        }
+    /// Reads the complete snapshot to check it for damage.
+    pub(crate) fn check(&self, descriptor: &Descriptor) -> io::Result<()> {
+        io::copy(&mut self.open(descriptor)?, &mut io::sink()).map(drop)
     }
 
     /// Checks that a snapshot exists and has a valid header.
     pub(crate) fn check_exists(&self, descriptor: &Descriptor) -> io::Result<()> {
         let hint = "the file must be written or received before Raft uses the snapshot";
         self.open_file(descriptor).map(drop).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => {
-                self.add_path(descriptor, io::Error::new(error.kind(), hint))
-            }
+            io::ErrorKind::NotFound => io::Error::new(error.kind(), format!("{error}; {hint}")),
             _ => error,
         })
     }
@@ -255,7 +254,7 @@ impl SnapshotWriter {
 
 impl Write for SnapshotWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.chunks.push(bytes).map(|()| bytes.len())
+        self.chunks.push(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -319,13 +318,16 @@ impl SnapshotReceiver {
     /// # Errors
     /// Returns an error if the snapshot would become longer than its descriptor specifies, or if
     /// the disk fails.
-    pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub fn append(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         if bytes.len() as u64 > self.descriptor.length.saturating_sub(self.offset()) {
             return Err(corruption_error(
                 "received more bytes than the snapshot contains; restart the transfer",
             ));
         }
-        self.chunks.push(bytes)
+        while !bytes.is_empty() {
+            bytes = &bytes[self.chunks.push(bytes)?..];
+        }
+        Ok(())
     }
 
     /// Verifies the complete snapshot and renames its file into place. Do not pass the snapshot to

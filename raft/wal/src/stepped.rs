@@ -10,7 +10,6 @@ use crate::write_buffer::WriteBuffer;
 use crate::{Identity, OpenError, Options, Snapshots, Space};
 use raft::core::{Durable, Index, Saved, Write};
 use std::io;
-use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, mpsc};
 use tokio::sync::oneshot;
 
@@ -20,7 +19,6 @@ pub struct SteppedLog {
     write_buffer: WriteBuffer,
     log: LogThread,
     housekeeper: Housekeeper,
-    updates: mpsc::Receiver<KeptSnapshots>,
     /// The snapshots in the directory.
     pub snapshots: Snapshots,
 }
@@ -32,35 +30,10 @@ impl SteppedLog {
         identity: &Identity,
         options: &Options,
     ) -> Result<(SteppedLog, Saved), OpenError> {
-        let OpenLog { pool, writer, snapshots, saved, entries, metadata, committed, .. } =
+        let OpenLog { write_buffer, log, housekeeper, saved, entries, .. } =
             open(&folder, identity, options)?;
-        let saved = entries.add_to(saved)?;
-
-        let (to_housekeeper, updates) = mpsc::channel();
-        let log = LogThread {
-            writer,
-            snapshots: snapshots.clone(),
-            to_housekeeper,
-            summary: metadata.summary(),
-            committed,
-            shared_committed: Arc::new(AtomicU64::new(committed)),
-            needs_marker: false,
-            health: Ok(()),
-        };
-
-        let kept_snapshots = metadata.kept().clone();
-        let reserve = options.reserve_bytes;
-        let housekeeper = Housekeeper::new(
-            folder,
-            pool,
-            Arc::default(),
-            kept_snapshots,
-            reserve,
-            snapshots.clone(),
-        );
-
-        let write_buffer = WriteBuffer::new(metadata, committed);
-        Ok((SteppedLog { write_buffer, log, housekeeper, updates, snapshots }, saved))
+        let snapshots = log.snapshots.clone();
+        Ok((SteppedLog { write_buffer, log, housekeeper, snapshots }, entries.add_to(saved)?))
     }
 
     /// Buffers a write, and returns what will be durable after the next sync.
@@ -94,9 +67,6 @@ impl SteppedLog {
 
     /// Prepares the next segment, deletes obsolete files and measures the free space.
     pub fn maintain(&mut self) -> io::Result<()> {
-        if let Some(snapshots) = self.updates.try_iter().last() {
-            self.housekeeper.kept = snapshots;
-        }
         self.housekeeper.maintain()
     }
 
@@ -140,7 +110,7 @@ impl SteppedLog {
 
     /// Returns the snapshots that the log refers to.
     pub fn kept(&self) -> &KeptSnapshots {
-        self.write_buffer.metadata.kept()
+        &self.write_buffer.metadata.kept
     }
 
     /// Returns whether a sync waits for the disk.

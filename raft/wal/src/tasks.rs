@@ -2,13 +2,11 @@
 //! a random time.
 
 use crate::housekeeper::{CHECK_INTERVAL, Housekeeper};
-use crate::record::KeptSnapshots;
 use crate::thread::{LogThread, Request};
 use labrpc::Host;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
-use std::sync::mpsc::Receiver;
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -26,7 +24,6 @@ pub(crate) struct Tasks {
     requests: RefCell<VecDeque<Request>>,
     has_request: Rc<Notify>,
     housekeeper: RefCell<Housekeeper>,
-    updates: Receiver<KeptSnapshots>,
 }
 
 impl Tasks {
@@ -34,7 +31,6 @@ impl Tasks {
         host: &Rc<dyn Host>,
         log: LogThread,
         housekeeper: Housekeeper,
-        updates: Receiver<KeptSnapshots>,
     ) -> Rc<Tasks> {
         let has_request = Rc::<Notify>::default();
         let requests = RefCell::default();
@@ -43,7 +39,6 @@ impl Tasks {
             requests,
             has_request,
             housekeeper: housekeeper.into(),
-            updates,
         });
 
         host.spawn(Box::pin(write_log(
@@ -111,10 +106,6 @@ async fn maintain(host: Rc<dyn Host>, tasks: Weak<Tasks>) {
         host.sleep_until(host.now() + pause).await;
 
         let Some(tasks) = tasks.upgrade() else { return };
-        let mut housekeeper = tasks.housekeeper.borrow_mut();
-        if let Some(snapshots) = tasks.updates.try_iter().last() {
-            housekeeper.kept = snapshots;
-        }
-        housekeeper.maintain_or_warn();
+        tasks.housekeeper.borrow_mut().maintain_or_warn();
     }
 }

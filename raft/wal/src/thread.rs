@@ -54,21 +54,42 @@ pub(crate) enum Request {
 pub(crate) struct LogThread {
     pub(crate) writer: Writer,
     pub(crate) snapshots: Snapshots,
-    pub(crate) to_housekeeper: Sender<KeptSnapshots>,
+    to_housekeeper: Sender<KeptSnapshots>,
     /// The state of the log after the last batch.
-    pub(crate) summary: Summary,
+    summary: Summary,
     /// The highest index known to be committed.
     pub(crate) committed: Index,
     /// The same index, shared with other threads.
     pub(crate) shared_committed: Arc<AtomicU64>,
     /// Whether a *marker* is needed: an empty batch that proves that the last one is durable, and
     /// records the commit index.
-    pub(crate) needs_marker: bool,
+    needs_marker: bool,
     /// `Ok` until a write fails, and the first error from then on.
-    pub(crate) health: io::Result<()>,
+    health: io::Result<()>,
 }
 
 impl LogThread {
+    pub(crate) fn new(
+        writer: Writer,
+        snapshots: Snapshots,
+        to_housekeeper: Sender<KeptSnapshots>,
+        summary: Summary,
+        committed: Index,
+    ) -> LogThread {
+        LogThread {
+            writer,
+            snapshots,
+            to_housekeeper,
+            summary,
+            committed,
+            shared_committed: Arc::new(AtomicU64::new(committed)),
+            // Opening the log has just written a summary batch, which does a marker's job: it
+            // proves that all earlier batches are durable, and contains no new data itself.
+            needs_marker: false,
+            health: Ok(()),
+        }
+    }
+
     /// Runs until all senders are dropped.
     pub(crate) fn run(mut self, requests: &Receiver<Request>) {
         loop {

@@ -11,9 +11,9 @@
 use crate::error::io_context;
 use crate::files::{Folder, RealFolder, create_folder};
 use crate::housekeeper::Housekeeper;
+use crate::lock::DirectoryLock;
 use crate::open::{OpenLog, Options, open};
 use crate::pool::{MIN_SEGMENT_BYTES, Pool};
-use crate::record::KeptSnapshots;
 use crate::space::SpaceGauge;
 use crate::tasks::Tasks;
 use crate::thread::{LogThread, Request};
@@ -23,11 +23,10 @@ use labrpc::{Host, LocalBoxFuture};
 use raft::core::{Durable, Index, Saved, Write};
 use raft::storage::Store;
 use std::cell::RefCell;
-use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use tokio::sync::oneshot;
@@ -46,7 +45,6 @@ struct Inner {
     write_buffer: RefCell<WriteBuffer>,
     /// The recovered state, until it is loaded.
     saved: RefCell<Option<(Saved, Entries)>>,
-    snapshots: Snapshots,
     space_gauge: Arc<SpaceGauge>,
     incarnation: u32,
     committed_at_open: Index,
@@ -61,21 +59,13 @@ enum Workers {
     Tasks(Rc<Tasks>),
 }
 
-/// What the workers start with.
-struct Work {
-    pool: Arc<Pool>,
-    log: LogThread,
-    housekeeper: Housekeeper,
-    updates: mpsc::Receiver<KeptSnapshots>,
-}
-
 struct Threads {
     pool: Arc<Pool>,
     /// `None` only during drop.
     requests: Option<mpsc::Sender<Request>>,
     threads: Vec<JoinHandle<()>>,
     /// Keeps the directory locked until the threads have exited.
-    lock: File,
+    _lock: DirectoryLock,
 }
 
 impl Wal {
@@ -96,25 +86,26 @@ impl Wal {
                 "the segment size must be at least {MIN_SEGMENT_BYTES} bytes"
             )));
         }
-        if path.join("journal").exists() {
+        if path.join("journal").is_file() {
             return Err(OpenError::Journal(path.to_owned()));
         }
 
         create_folder(path).map_err(io_context("make", path))?;
-        let lock = acquire_lock(path)?;
+        let lock = DirectoryLock::acquire(path)?;
         let folder: Arc<dyn Folder> = Arc::new(RealFolder::new(path));
         let opened = open(&folder, identity, &options)?;
 
-        let start = |Work { pool, log, housekeeper, updates }| {
+        let start = |log: LogThread, housekeeper: Housekeeper| {
+            let pool = housekeeper.pool.clone();
             let (requests, log_requests) = mpsc::channel();
             let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
             let threads = vec![
                 thread("log").spawn(move || log.run(&log_requests))?,
-                thread("log-keeper").spawn(move || housekeeper.run(&updates))?,
+                thread("log-keeper").spawn(move || housekeeper.run())?,
             ];
-            Ok(Workers::Threads(Threads { pool, requests: Some(requests), threads, lock }))
+            Ok(Workers::Threads(Threads { pool, requests: Some(requests), threads, _lock: lock }))
         };
-        Wal::start(folder, opened, &options, start).map_err(io_context("start threads for", path))
+        Wal::start(opened, start).map_err(io_context("start threads for", path))
     }
 
     /// Like [`open`](Wal::open), on a simulated disk. The work of the threads is done by tasks of
@@ -130,68 +121,34 @@ impl Wal {
     ) -> Result<Wal, OpenError> {
         let opened = open(&folder, identity, options)?;
         let path = folder.path("");
-        let start = |Work { pool, log, housekeeper, updates }| {
-            pool.stop_throttling();
-            Ok(Workers::Tasks(Tasks::start(host, log, housekeeper, updates)))
+        let start = |log, housekeeper: Housekeeper| {
+            housekeeper.pool.stop_throttling();
+            Ok(Workers::Tasks(Tasks::start(host, log, housekeeper)))
         };
-        Wal::start(folder, opened, options, start).map_err(io_context("use", &path))
+        Wal::start(opened, start).map_err(io_context("use", &path))
     }
 
     fn start(
-        folder: Arc<dyn Folder>,
         opened: OpenLog,
-        options: &Options,
-        start_workers: impl FnOnce(Work) -> io::Result<Workers>,
+        start_workers: impl FnOnce(LogThread, Housekeeper) -> io::Result<Workers>,
     ) -> io::Result<Wal> {
-        let OpenLog { pool, writer, snapshots, saved, entries, metadata, incarnation, committed } =
-            opened;
-
-        let space_gauge = Arc::new(SpaceGauge::default());
-        let shared_committed = Arc::new(AtomicU64::new(committed));
-        let reader = DiskReader {
-            folder: folder.clone(),
-            snapshots: snapshots.clone(),
-            committed: shared_committed.clone(),
-        };
-        let first_segment = writer.file_name();
-
-        let (to_housekeeper, updates) = mpsc::channel();
-        let log = LogThread {
-            writer,
-            snapshots: snapshots.clone(),
-            to_housekeeper,
-            summary: metadata.summary(),
-            committed,
-            shared_committed,
-            // Opening the log has just written a summary batch, which does a marker's job: it
-            // proves that all earlier batches are durable, and contains no new data itself.
-            needs_marker: false,
-            health: Ok(()),
-        };
-
-        let kept_snapshots = metadata.kept().clone();
-        let reserve = options.reserve_bytes;
-        let housekeeper = Housekeeper::new(
-            folder,
-            pool.clone(),
-            space_gauge.clone(),
-            kept_snapshots,
-            reserve,
-            snapshots.clone(),
-        );
+        let OpenLog { write_buffer, log, housekeeper, saved, entries, incarnation } = opened;
         // Measure once now, so that `space` is accurate before the housekeeper's first run.
         housekeeper.measure_space()?;
 
+        let reader = DiskReader {
+            snapshots: log.snapshots.clone(),
+            committed: log.shared_committed.clone(),
+        };
         let inner = Rc::new(Inner {
-            workers: start_workers(Work { pool, log, housekeeper, updates })?,
-            write_buffer: RefCell::new(WriteBuffer::new(metadata, committed)),
+            write_buffer: RefCell::new(write_buffer),
             saved: RefCell::new(Some((saved, entries))),
-            snapshots,
-            space_gauge,
+            space_gauge: housekeeper.space_gauge.clone(),
             incarnation,
-            committed_at_open: committed,
-            first_segment,
+            committed_at_open: log.committed,
+            first_segment: log.writer.file_name(),
             reader,
+            workers: start_workers(log, housekeeper)?,
         });
         Ok(Wal { inner })
     }
@@ -228,7 +185,7 @@ impl Wal {
 
     /// Returns the snapshots in the directory, for use on other threads.
     pub fn snapshots(&self) -> Snapshots {
-        self.inner.snapshots.clone()
+        self.inner.reader.snapshots.clone()
     }
 
     /// Returns a reader for the committed state that a restart would find. It can be used on any
@@ -311,7 +268,7 @@ impl Store for Wal {
 
     fn snapshot_bytes(&self) -> u64 {
         let write_buffer = self.inner.write_buffer.borrow();
-        write_buffer.metadata.kept().newest.as_ref().map_or(0, |newest| newest.length)
+        write_buffer.metadata.kept.newest.as_ref().map_or(0, |newest| newest.length)
     }
 }
 
@@ -338,24 +295,6 @@ impl Drop for Threads {
         for thread in self.threads.drain(..) {
             // A panic has already been reported.
             let _ = thread.join();
-        }
-        // Closing the file is not sufficient, because a child process that is being spawned may
-        // briefly hold a copy of its descriptor.
-        let _ = fs4::FileExt::unlock(&self.lock);
-    }
-}
-
-fn acquire_lock(folder: &Path) -> Result<File, OpenError> {
-    let path = folder.join("lock");
-    let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let file = file.map_err(io_context("open", &path))?;
-    // Call the trait's method explicitly, because newer versions of the standard library also have
-    // `File::try_lock`.
-    match fs4::FileExt::try_lock(&file) {
-        Ok(()) => Ok(file),
-        Err(fs4::TryLockError::WouldBlock) => Err(OpenError::InUse(folder.to_owned())),
-        Err(fs4::TryLockError::Error(error)) => {
-            Err(OpenError::Io { doing: "lock", path, why: error })
         }
     }
 }

@@ -148,6 +148,37 @@ fn a_server_starts_on_a_full_disk() {
 }
 
 #[test]
+fn a_server_starts_on_a_disk_that_its_unused_files_have_filled() {
+    for name in ["1.new", "free.segment.new", "free.segment"] {
+        let disk = MemoryDisk::new(1);
+        open_log(&disk, &options()).expect("an empty disk opens");
+        disk.create(name).and_then(|file| file.write_at(0, &[0; 8192])).expect("there is space");
+        disk.set_free_space(Some(0));
+        open_log(&disk, &options()).expect(name);
+    }
+}
+
+#[test]
+fn a_failed_write_to_a_snapshot_can_be_retried() {
+    let state: Vec<u8> = (0..200_000_u32).map(|number| (number / 7) as u8).collect();
+    for free_bytes in [0, 100_000] {
+        let disk = MemoryDisk::new(1);
+        let (wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
+        disk.set_free_space(Some(free_bytes));
+        let written = wal.snapshots.write(9, 2, |out| {
+            let mut rest = &state[..];
+            while let Ok(length) = out.write(&rest[..10_000]) {
+                rest = &rest[length..];
+            }
+            disk.set_free_space(None);
+            out.write_all(rest)
+        });
+        let descriptor = written.expect("the disk has space again");
+        assert!(wal.snapshots.read(&descriptor).expect("the snapshot is valid") == state);
+    }
+}
+
+#[test]
 fn a_server_restarts_after_its_disk_was_full() {
     for seed in 0..50 {
         let disk = MemoryDisk::new(seed);

@@ -122,6 +122,51 @@ fn the_directory_of_another_server_is_rejected_and_unchanged() {
 }
 
 #[test]
+#[cfg(unix)]
+fn a_directory_stays_locked_if_its_lock_file_is_removed_or_replaced() {
+    let folder = tempfile::tempdir().expect("the disk has space");
+    let open_again = || Wal::open(folder.path(), &identity(), small_segments());
+    let first = open(folder.path());
+    fs::remove_file(folder.path().join("lock")).expect("it exists");
+    assert!(matches!(open_again(), Err(OpenError::InUse(_))));
+    fs::write(folder.path().join("lock"), "").expect("the disk has space");
+    assert!(matches!(open_again(), Err(OpenError::InUse(_))));
+    drop(first);
+    assert_eq!(open(folder.path()).incarnation(), 2);
+}
+
+#[test]
+fn the_files_of_an_operator_are_not_taken_for_a_log() {
+    let folder = tempfile::tempdir().expect("the disk has space");
+    for name in ["etcd.snapshot", "notes.segment"] {
+        fs::write(folder.path().join(name), "").expect("the disk has space");
+    }
+    fs::create_dir(folder.path().join("journal")).expect("the disk has space");
+    open(folder.path());
+}
+
+#[test]
+fn an_unreadable_snapshot_is_not_reported_as_lost() {
+    let folder = tempfile::tempdir().expect("the disk has space");
+    let mut wal = open(folder.path());
+    let descriptor = wal.snapshots().write(5, 1, |_| Ok(())).expect("the disk works");
+    wal.write(Write::Snapshot(descriptor.to_snap()));
+    sync(&mut wal).expect("the disk works");
+    drop(wal);
+    let open_error =
+        || Wal::open(folder.path(), &identity(), small_segments()).err().expect("it is needed");
+
+    let file = folder.path().join(descriptor.file_name());
+    fs::remove_file(&file).expect("it exists");
+    assert!(matches!(open_error(), OpenError::Damaged { .. }));
+    // Unlike permissions, this also keeps root from opening the file.
+    fs::create_dir(&file).expect("the disk has space");
+    let error = open_error();
+    assert!(matches!(error, OpenError::Io { .. }), "{error}");
+    assert!(error.to_string().contains(&descriptor.file_name()), "{error}");
+}
+
+#[test]
 fn a_segment_from_another_disk_is_rejected() {
     let folder = tempfile::tempdir().expect("the disk has space");
     let (first, second) = (folder.path().join("one"), folder.path().join("other"));

@@ -2,8 +2,9 @@
 
 use super::server::{TestServer, open_log, options};
 use raft::core::Saved;
-use raft_wal::Folder;
 use raft_wal::memory::MemoryDisk;
+use raft_wal::{Folder, Options};
+use std::collections::BTreeMap;
 
 /// Returns a disk with several segments and two snapshots after a clean shutdown, and its contents.
 fn closed_disk(seed: u64) -> (MemoryDisk, Saved) {
@@ -74,6 +75,121 @@ fn a_missing_file_is_detected_or_harmless() {
                 );
             }
         }
+    }
+}
+
+fn files(disk: &MemoryDisk) -> BTreeMap<String, Vec<u8>> {
+    let names = disk.names().expect("the file names can be read");
+    names.iter().map(|name| (name.clone(), disk.bytes(name))).collect()
+}
+
+/// Returns a copy of the disk in which one file has other contents.
+fn with_file(disk: &MemoryDisk, name: &str, bytes: &[u8]) -> MemoryDisk {
+    let copy = disk.copy(0);
+    copy.create(name).and_then(|file| file.write_at(0, bytes)).expect("the disk has space");
+    copy
+}
+
+fn assert_rejected_or_harmless(disk: &MemoryDisk, expected: &Saved, case: &str) {
+    let before = files(disk);
+    match open_log(disk, &options()) {
+        Ok((_, saved)) => assert!(is_equivalent(saved, expected), "{case} was not detected"),
+        Err(_) => assert!(files(disk) == before, "{case}: the directory has changed"),
+    }
+}
+
+/// Returns a disk with a few entries in its first segment and a prepared second one, and its
+/// contents.
+fn young_disk() -> (MemoryDisk, Saved) {
+    let disk = MemoryDisk::new(1);
+    let mut server = TestServer::start(&disk, 1).expect("an empty disk opens");
+    for _ in 0..3 {
+        server.write_entries(2);
+        server.sync().expect("the disk works");
+    }
+    server.wal.maintain().expect("the disk works");
+    (disk, server.current)
+}
+
+#[test]
+fn an_emptied_or_foreign_file_is_detected_or_harmless() {
+    for seed in 0..20 {
+        let (disk, expected) = closed_disk(seed);
+        let foreign_files = files(&closed_disk(seed + 1).0);
+        for name in files(&disk).keys() {
+            for bytes in foreign_files.values().chain([&Vec::new()]) {
+                let case = format!("seed {seed}: the replacement of {name}");
+                assert_rejected_or_harmless(&with_file(&disk, name, bytes), &expected, &case);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_truncated_file_is_detected_or_harmless() {
+    let (disk, expected) = young_disk();
+    for (name, bytes) in files(&disk) {
+        for length in (0..bytes.len()).step_by(4) {
+            let case = format!("the end of {name} at byte {length}");
+            assert_rejected_or_harmless(
+                &with_file(&disk, &name, &bytes[..length]),
+                &expected,
+                &case,
+            );
+        }
+    }
+}
+
+#[test]
+fn a_crash_after_the_segment_size_has_changed_is_not_taken_for_truncation() {
+    for seed in 0..100 {
+        let disk = young_disk().0.copy(seed);
+        for factor in [4, 1, 8] {
+            let options = Options { segment_bytes: factor * options().segment_bytes, ..options() };
+            let mut server = TestServer::start(&disk, seed).expect("no synced data is lost");
+            (server.wal, _) = open_log(&disk, &options).expect("the log opens");
+            server.wal.maintain().expect("the disk works");
+            server.write_entries(100);
+            let changes = disk.state().changes;
+            disk.state().crash_at = changes + 1;
+            server.sync().expect_err("the power fails");
+            disk.restart();
+        }
+        TestServer::start(&disk, seed).expect("no synced data is lost");
+    }
+}
+
+#[test]
+fn the_identity_from_a_failed_first_start_does_not_erase_the_log() {
+    let (one_segment, entries) = young_disk();
+    one_segment.remove("0000000002.segment").expect("it exists");
+    for (disk, expected) in [(one_segment, entries), young_disk(), closed_disk(1)] {
+        // The first seed gives the disk's own ID.
+        for seed in [1, 2] {
+            let full = MemoryDisk::new(seed);
+            full.set_free_space(Some(1000));
+            assert!(open_log(&full, &options()).is_err());
+            let copy = with_file(&disk, "identity", &full.bytes("identity"));
+            assert_rejected_or_harmless(&copy, &expected, "the old identity");
+        }
+    }
+}
+
+#[test]
+fn the_loss_of_the_only_used_segment_names_that_segment() {
+    let (disk, _) = young_disk();
+    disk.remove("0000000001.segment").expect("it exists");
+    let error = open_log(&disk, &options()).err().expect("the log is lost").to_string();
+    assert!(error.contains("0000000001.segment is missing"), "{error}");
+}
+
+#[test]
+fn a_spare_file_of_the_wrong_length_does_not_become_a_segment() {
+    for length in [0, 100_000] {
+        let disk = with_file(&young_disk().0, "free.segment", &vec![0; length]);
+        let (mut wal, _) = open_log(&disk, &options()).expect("the log opens");
+        wal.maintain().expect("the disk works");
+        assert_eq!(disk.bytes("0000000002.segment").len() as u64, options().segment_bytes);
     }
 }
 
