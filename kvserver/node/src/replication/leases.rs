@@ -94,9 +94,8 @@ struct Deadlines {
 
 impl Deadlines {
     fn set(&mut self, lease: LeaseId, deadline: Duration) {
-        if let Some(previous) = self.by_lease.insert(lease, deadline) {
-            self.by_time.remove(&(previous, lease));
-        }
+        self.remove(lease);
+        self.by_lease.insert(lease, deadline);
         self.by_time.insert((deadline, lease));
     }
 

@@ -55,52 +55,23 @@ pub struct LogEntry<'a> {
 /// the machine in the same way, and may differ only in the response.
 pub(crate) type Executor<M> = Rc<dyn Fn(&mut M, LogEntry<'_>, &[u8]) -> <M as Machine>::Answer>;
 
-/// How an entry was handled.
-pub(crate) enum Execution<A> {
-    /// It was executed, with this response.
-    Executed(A),
-    /// It was executed, and nobody needs its response.
-    Applied,
-    /// It is a duplicate of a request that was executed earlier.
-    Duplicate,
-    /// It comes from an earlier run of its server, so no client is waiting for it.
-    Outdated,
-}
-
 impl<M: Machine> Log<M> {
     /// Executes an entry that no client of this process is waiting for.
     pub fn replay(&mut self, entry: LogEntry<'_>) {
-        self.execute(entry, |_, _, _| None);
+        if let Some((_, command)) = self.advance(entry) {
+            self.machine.apply(entry, command);
+        }
     }
 
-    /// Executes an entry unless it is a duplicate. Returns `None` if the entry contains no request.
-    /// `execute_if_awaited` executes the command if a client waits for its response.
-    pub(crate) fn execute(
-        &mut self,
-        entry: LogEntry<'_>,
-        execute_if_awaited: impl FnOnce(&mut M, &RequestId, &[u8]) -> Option<M::Answer>,
-    ) -> Option<(RequestId, Execution<M::Answer>)> {
+    /// Moves to this entry, and returns its request, which the caller must execute. Skips an entry
+    /// without a request, a duplicate, and a request from an earlier run of its server.
+    pub(crate) fn advance<'a>(&mut self, entry: LogEntry<'a>) -> Option<(RequestId, &'a [u8])> {
         self.applied = (entry.index, entry.term);
-        let Some((id, command)) = decode_entry(entry.bytes) else {
+        let request = decode_entry(entry.bytes).filter(|(id, _)| self.executed.record_if_new(id));
+        if request.is_none() {
             self.machine.skip(entry);
-            return None;
-        };
-
-        if self.executed.record_if_new(&id) {
-            if let Some(answer) = execute_if_awaited(&mut self.machine, &id, command) {
-                return Some((id, Execution::Executed(answer)));
-            }
-            self.machine.apply(entry, command);
-            return Some((id, Execution::Applied));
         }
-
-        self.machine.skip(entry);
-        let execution = if self.executed.last_incarnation(id.server) > id.start {
-            Execution::Outdated
-        } else {
-            Execution::Duplicate
-        };
-        Some((id, execution))
+        request
     }
 }
 

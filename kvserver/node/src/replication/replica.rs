@@ -19,9 +19,9 @@ mod trace;
 pub(crate) use reads::ConfirmedBy;
 pub(crate) use trace::{TracedRequest, Tracer};
 
-use crate::replication::entry::EMPTY_ENTRY;
+use crate::replication::entry::{EMPTY_ENTRY, decode_entry};
 use crate::replication::error::RequestError;
-use crate::replication::log::{Execution, Executor, Log, LogEntry, Machine};
+use crate::replication::log::{Executor, Log, LogEntry, Machine};
 use crate::replication::pacer::Pacer;
 use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcClient};
 use crate::replication::{ExecutedRequests, RequestId};
@@ -157,24 +157,27 @@ impl<M: Machine> State<M> {
         // Only requests from this run of this server have a waiter here.
         let incarnation = self.incarnation;
         let is_from_this_run = |id: &RequestId| Server(id.server) == me && id.start == incarnation;
-        let execute_if_awaited = |machine: &mut M, id: &RequestId, command: &[u8]| {
-            if !is_from_this_run(id) {
-                return None;
-            }
-            Some(match &self.waiters.get(&id.number)?.executor {
-                Some(execute) => execute(machine, entry, command),
-                None => machine.execute(entry, command),
-            })
-        };
-        let Some((id, execution)) = self.log.execute(entry, execute_if_awaited) else { return };
-        if !is_from_this_run(&id) {
-            return;
-        }
 
-        match execution {
-            Execution::Executed(answer) => self.complete(id.number, Outcome::Answer(answer)),
-            Execution::Applied | Execution::Duplicate => {}
-            Execution::Outdated => self.start_new_incarnation(me, || Outcome::Outdated),
+        let Some((id, command)) = self.log.advance(entry) else {
+            // The entry may have been skipped because this run counts as an earlier one.
+            if self.log.executed.last_incarnation(me.0) > incarnation
+                && decode_entry(entry.bytes).is_some_and(|(id, _)| is_from_this_run(&id))
+            {
+                self.start_new_incarnation(me, || Outcome::Outdated);
+            }
+            return;
+        };
+
+        if is_from_this_run(&id)
+            && let Some(waiter) = self.waiters.remove(&id.number)
+        {
+            let answer = match &waiter.executor {
+                Some(execute) => execute(&mut self.log.machine, entry, command),
+                None => self.log.machine.execute(entry, command),
+            };
+            waiter.finish(Outcome::Answer(answer));
+        } else {
+            self.log.machine.apply(entry, command);
         }
     }
 

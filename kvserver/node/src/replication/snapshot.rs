@@ -304,12 +304,13 @@ impl<R: Read> PartReader<R> {
 }
 
 impl Log<StoreMachine> {
-    /// Whether no command has been executed yet.
+    /// Whether no command has been executed yet, and nothing has been imported from etcd.
     pub fn is_new(&self) -> bool {
         let StoreMachine { store, sessions, .. } = &self.machine;
         self.executed == ExecutedRequests::default()
             && *sessions == Sessions::default()
             && store.revision() == 1
+            && !store.auth().is_used()
             && store.leases().next().is_none()
     }
 }
@@ -392,6 +393,18 @@ impl Machine for StoreMachine {
 
     fn restore(log: &mut Log<StoreMachine>, snap: &Snap) {
         *log = load(&snap.data[..]).expect("snapshots from other servers are valid");
+    }
+}
+
+#[test]
+fn a_store_with_only_users_or_roles_is_not_new() {
+    use kv_store::auth::AuthChange::{AddRole, AddUser};
+
+    for change in [AddUser { user: "ann".into(), hash: None }, AddRole { role: "web".into() }] {
+        let mut log = Log::<StoreMachine>::default();
+        assert!(log.is_new());
+        log.machine.store.execute(&kv_store::Command::Auth(change)).expect("it is valid");
+        assert!(!log.is_new());
     }
 }
 

@@ -72,7 +72,11 @@ impl Entry {
             Entry::Command(
                 Command::Grant { .. } | Command::GrantNegative { .. } | Command::SetMetadata { .. },
             ) => false,
-            Entry::Call(call) | Entry::Numbered(_, call) => matches!(call, KvCall::Delete { .. }),
+            Entry::Call(call) | Entry::Numbered(_, call) => match call {
+                KvCall::Put { value, .. } | KvCall::Cas { to: value, .. } => value.is_empty(),
+                KvCall::Delete { .. } => true,
+                KvCall::Get { .. } | KvCall::Append { .. } => false,
+            },
         }
     }
 
@@ -131,6 +135,11 @@ impl StoreMachine {
     /// Replaces the machine with one restored from a snapshot. Watchers then read the events that
     /// they missed.
     pub fn replace_with(&mut self, restored: StoreMachine) {
+        // Tell the idle watchers how far they have got: the new store may lack older revisions.
+        for watcher in self.watchers.take_all() {
+            // Sending fails if the watcher no longer exists.
+            let _ = watcher.send(self.store.revision() + 1);
+        }
         let replaced = std::mem::replace(self, restored);
         self.replaced_store = Some(Box::new(replaced.store));
     }
@@ -225,5 +234,16 @@ impl StoreMachine {
 impl AsMut<StoreMachine> for StoreMachine {
     fn as_mut(&mut self) -> &mut StoreMachine {
         self
+    }
+}
+
+#[test]
+fn writing_an_empty_value_frees_space() {
+    for value in ["", "x"] {
+        let put = KvCall::Put { key: "k".into(), value: value.into() };
+        let swap = KvCall::Cas { key: "k".into(), from: "old".into(), to: value.into() };
+        for call in [put, swap] {
+            assert_eq!(Entry::Call(call).frees_space(), value.is_empty());
+        }
     }
 }

@@ -73,12 +73,12 @@ impl Watcher {
                 // This server may be behind the one that delivered the previous events.
                 self.next_revision = self.next_revision.max(last + 1);
             }
-            // The first change to one of the keys is at this revision.
+            // None of the keys changed before this revision.
             Some(Ok(revision)) => {
                 self.next_revision = self.next_revision.max(revision);
                 self.notification = None;
             }
-            // The store was replaced, or the watcher has not caught up.
+            // The store was dropped, or the watcher has not caught up.
             Some(Err(TryRecvError::Closed)) | None => self.notification = None,
         }
         self.next_revision
@@ -114,7 +114,7 @@ impl Watcher {
         };
         match select(notification, recheck).await {
             // None of these keys changed before the revision in the notification. The channel
-            // closes without a notification when the whole store is replaced.
+            // closes without a notification when the whole store is dropped.
             Either::Left((notified, _)) => {
                 if let Ok(revision) = notified {
                     self.next_revision = self.next_revision.max(revision);
@@ -139,21 +139,19 @@ impl Watcher {
             }
 
             // Stop if the batch has outgrown the memory for a response.
-            let PausedScan { scan, hold } = paused.take().expect("an incomplete step pauses");
+            let PausedScan { scan, .. } = paused.as_ref().expect("an incomplete step pauses");
             if size_of_val(&scan.events[..]) > replica.pacer.max_result_bytes() {
                 return self.stop_before_revision(scan);
             }
 
             // Let other tasks run before the next step.
-            let is_large =
-                replica.with_log(|log| will_be_large(&scan, &log.machine.as_mut().store));
-            paused = Some(PausedScan { scan, hold });
+            let is_large = replica.with_log(|log| will_be_large(scan, &log.machine.as_mut().store));
             Box::pin(replica.pacer.next_turn_to_collect(is_large, &mut permit)).await;
         }
     }
 
     /// Returns the events before the revision that the scan cannot complete, if there are any.
-    fn stop_before_revision(&mut self, scan: EventScan) -> Result<Vec<Event>, WatchError> {
+    fn stop_before_revision(&mut self, scan: &EventScan) -> Result<Vec<Event>, WatchError> {
         let count = scan.events.partition_point(|event| event.revision() < scan.next);
         if count == 0 {
             return Err(WatchError::TooLarge(scan.next));
@@ -208,6 +206,33 @@ impl Watcher {
 fn will_be_large(scan: &EventScan, store: &Store) -> bool {
     let count = scan.events.len();
     count >= FIRST_STEP && count + scan.remaining_changes(store) > STEP + FIRST_STEP
+}
+
+#[test]
+fn a_snapshot_ends_an_idle_watcher_only_if_it_may_have_missed_events() {
+    let put = |machine: &mut StoreMachine, key: &str, count| {
+        let call = raftlab_types::KvCall::Put { key: key.to_owned(), value: "x".to_owned() };
+        for _ in 0..count {
+            machine.execute_call(&Caller::Anonymous, &call);
+        }
+    };
+    for (compacted, expected) in [(5, Ok(1)), (11, Ok(1)), (12, Err(CommandError::Compacted(12)))] {
+        let mut machine = StoreMachine::default();
+        let mut watcher = Watcher::new(Keys::One("quiet".into()), 2);
+        watcher.step(&mut machine, &mut None).expect("nothing is compacted");
+        put(&mut machine, "loud", 9);
+
+        // This server has got to revision 10, and the leader to 12.
+        let mut restored = StoreMachine::default();
+        put(&mut restored, "loud", 10);
+        put(&mut restored, "quiet", 1);
+        restored.store.execute(&kv_store::Command::Compact(compacted)).expect("it is valid");
+        machine.replace_with(restored);
+
+        futures::FutureExt::now_or_never(watcher.changed()).expect("the watcher is woken");
+        let events = watcher.step(&mut machine, &mut None);
+        assert_eq!(events.map(|events| events.unwrap_or_default().len()), expected);
+    }
 }
 
 #[test]

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 /// The timeout after which an inactive backup is abandoned.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The shorter timeout that applies while the backup keeps a full store from freeing compacted
-/// revisions.
+/// revisions, or another backup from starting.
 const FULL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a part in bytes.
 const MAX_PART_BYTES: usize = 1 << 20;
@@ -57,26 +57,28 @@ pub(crate) struct Backups(RefCell<BTreeMap<u64, Backup>>);
 impl Backups {
     /// Starts a backup of the current state.
     pub(crate) fn begin(&self, store: &StoreServer, id: u64) -> Result<(), NodeError> {
-        self.remove_abandoned();
         let mut backups = self.0.borrow_mut();
         if backups.len() >= MAX_BACKUPS {
-            return Err(NodeError::Busy);
+            // A client does not say that it has given up, so replace the one that is idle longest.
+            let idle = backups.iter().map(|(id, backup)| (backup.last_request.elapsed(), *id));
+            match idle.max() {
+                Some((idle_time, id)) if idle_time >= FULL_IDLE_TIMEOUT => backups.remove(&id),
+                _ => return Err(NodeError::Busy),
+            };
         }
 
         let parts = store.replica.with_log(SnapshotParts::begin).without_token_key();
         let (revision, compacted) = store.with_store(|store| (store.revision(), store.compacted()));
-        backups.insert(
-            id,
-            Backup {
-                parts,
-                revision,
-                compacted,
-                parts_sent: 0,
-                pieces: Box::new(std::iter::empty()),
-                unsent_bytes: Vec::new(),
-                last_request: Instant::now(),
-            },
-        );
+        let backup = Backup {
+            parts,
+            revision,
+            compacted,
+            parts_sent: 0,
+            pieces: Box::new(std::iter::empty()),
+            unsent_bytes: Vec::new(),
+            last_request: Instant::now(),
+        };
+        backups.insert(id, backup);
         Ok(())
     }
 
@@ -104,8 +106,9 @@ impl Backups {
         let resume_error = || {
             NodeError::Invalid("this server cannot resume the backup; start a new one".to_owned())
         };
-        let backup = backups
-            .get_mut(&id)
+        // A backup that ends or fails is not put back.
+        let mut backup = backups
+            .remove(&id)
             .filter(|backup| backup.parts_sent == parts_received)
             .ok_or_else(resume_error)?;
         backup.parts_sent += 1;
@@ -114,25 +117,17 @@ impl Backups {
         // Encode more of the snapshot's current part, or else start on its next one.
         backup.encode_pieces();
         if backup.unsent_bytes.is_empty() {
-            match store.replica.with_machine(|machine| backup.parts.next(&machine.inner)) {
-                Ok(Some(part)) => {
-                    backup.pieces = part.into_pieces();
-                    backup.encode_pieces();
-                }
-                Ok(None) => {
-                    backups.remove(&id);
-                    return Ok(None);
-                }
-                Err(_) => {
-                    backups.remove(&id);
-                    return Err(resume_error());
-                }
-            }
+            let part = store.replica.with_machine(|machine| backup.parts.next(&machine.inner));
+            let Some(part) = part.map_err(|_| resume_error())? else { return Ok(None) };
+            backup.pieces = part.into_pieces();
+            backup.encode_pieces();
         }
 
         // Send at most one part, and keep the rest for the next request.
         let rest = backup.unsent_bytes.split_off(backup.unsent_bytes.len().min(MAX_PART_BYTES));
         let bytes = std::mem::replace(&mut backup.unsent_bytes, rest);
-        Ok(Some(BackupPart { number: id, revision: backup.revision, bytes }))
+        let part = BackupPart { number: id, revision: backup.revision, bytes };
+        backups.insert(id, backup);
+        Ok(Some(part))
     }
 }

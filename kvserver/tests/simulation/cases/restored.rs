@@ -15,6 +15,7 @@ use scenario::Scenario;
 pub(super) const CASES: &[Scenario] = &[
     case!(3, restoring_a_backup_on_every_server_creates_one_cluster),
     case!(3, an_interrupted_restore_does_not_start_with_empty_data),
+    case!(3, interrupted_backups_make_room_for_a_new_one),
     case!(3, servers_without_the_backup_join_one_that_has_it),
     case!(3, a_restored_cluster_keeps_its_users_but_not_their_tokens),
     case!(3, revisions_advance_by_a_chosen_increment),
@@ -82,6 +83,14 @@ async fn an_interrupted_restore_does_not_start_with_empty_data(servers: &Servers
     assert_fails_with(servers.try_start(1, servers.settings(1)).await, "restore the backup again");
     servers.wipe(&[1]);
     servers.restore(1, &backup).await.expect("the backup is complete");
+}
+
+async fn interrupted_backups_make_room_for_a_new_one(servers: &Servers) {
+    servers.start().await;
+    let node = servers.node(1);
+    while node.backup(context(), None).await.expect("s1 is running").is_ok() {}
+    tokio::time::sleep(std::time::Duration::from_secs(6)).await;
+    back_up(&node).await.expect("the other backups are idle");
 }
 
 async fn servers_without_the_backup_join_one_that_has_it(servers: &Servers) {
