@@ -24,7 +24,7 @@ use crate::peers::revocable::RevocableStream;
 use crate::peers::roster::Roster;
 use futures::future::join_all;
 use kv_cluster::Tls;
-use kv_cluster::handshake::{self, Hello, Purpose, ServerIdentity};
+use kv_cluster::handshake::{self, Hello, Purpose, Reply, ServerIdentity};
 use kv_cluster::tls::{KeyId, Trust};
 use labrpc::schema::Node;
 use labrpc::tcp::Stream;
@@ -205,6 +205,7 @@ impl Admission {
         hello: &Hello,
         address: &str,
     ) -> io::Result<Box<dyn Stream>> {
+        let own_key = self.tls.as_ref().and_then(Tls::key);
         let (stream, reply, certificate) = handshake::call_with_certificate(
             socket,
             hello,
@@ -214,12 +215,18 @@ impl Admission {
         .await?;
 
         // Handle the other server's decision about this one.
-        let welcome = reply.answer.map_err(|reason| {
-            let refusal =
-                PeerRefusal { reason, consequence: decode(&reply.extension).unwrap_or_default() };
-            self.address_book.handle_refusal(&refusal);
-            to_denial(refusal)
-        })?;
+        let welcome = match reply.answer {
+            Ok(welcome) => welcome,
+            Err(reason) => {
+                let consequence = decode(&reply.extension).unwrap_or_default();
+                let refusal = PeerRefusal { reason, consequence };
+                let server = hello.to.expect("a server names the one that it calls");
+                // Use a task, because on a slow link the connection attempt may time out first.
+                let handling = self.clone().handle_refusal(server, vec![address.into()], refusal);
+                let refusal = tokio::task::spawn_local(handling).await;
+                return Err(refusal.map_or(ErrorKind::Interrupted.into(), to_denial));
+            }
+        };
 
         // Check the other server.
         if let Some(certificate) = &certificate {
@@ -234,7 +241,47 @@ impl Admission {
         let (Some(tls), Some(certificate)) = (&self.tls, certificate) else { return Ok(stream) };
         self.roster.set_key(welcome.server, &certificate.key());
         let mut trust = Trust::new(tls, Some(certificate));
-        Ok(RevocableStream::wrap(stream, Duration::ZERO, move || trust.holds()))
+
+        // The connection for gossip also ends when this server gets a new key. Only another
+        // handshake tells the other server that the old key has lost its rights.
+        let is_for_gossip = hello.purpose == Purpose::Peer;
+        let tls = tls.clone();
+        let is_allowed = move || trust.holds() && (!is_for_gossip || tls.key() == own_key);
+        Ok(RevocableStream::wrap(stream, Duration::ZERO, is_allowed))
+    }
+
+    /// Obeys a refusal from `server` at one of these addresses, unless it comes from another
+    /// cluster with the same name, to which every disk of this one looks wrong. Returns the refusal
+    /// to report.
+    pub(super) async fn handle_refusal(
+        self: Rc<Self>,
+        server: Server,
+        addresses: Vec<String>,
+        refusal: PeerRefusal,
+    ) -> PeerRefusal {
+        if matches!(refusal.consequence, RefusalAction::None | RefusalAction::AskAgain) {
+            return refusal;
+        }
+
+        // If its disk does not show who has refused, only a member is believed.
+        let mut is_believed = self.members().contains(&server);
+        for address in addresses {
+            if let Some(record) = self.disks.get(server)
+                && let Ok(Reply { answer: Ok(welcome), .. }) = self.greet(server, &address).await
+            {
+                if welcome.card.disk != record.identity.disk {
+                    return PeerRefusal::from(format!(
+                        "the server at {address} has another disk than {server} had. Check whether \
+                         it or this server has the data of another cluster with the same name"
+                    ));
+                }
+                is_believed = true;
+            }
+        }
+        if is_believed {
+            self.address_book.handle_refusal(&refusal);
+        }
+        refusal
     }
 
     /// Refuses a restarted server if the previously accepted incarnation is still running at its
@@ -249,9 +296,7 @@ impl Admission {
     ) -> Result<(), PeerRefusal> {
         // Collect the former addresses, except the one at which the restarted server has answered.
         let mut addresses = BTreeSet::from_iter(self.address_book.addresses_of(server));
-        if let Some(former_address) = &record.address {
-            addresses.insert(former_address.clone());
-        }
+        addresses.extend(record.address.clone());
         if let Some(address) = address {
             addresses.remove(address);
         }
@@ -351,8 +396,23 @@ impl Admission {
     }
 
     async fn probe_address(&self, server: Server, address: &str) -> ProbeResult {
+        let reply = match self.greet(server, address).await {
+            Ok(reply) => reply,
+            Err(result) => return result,
+        };
+        // Earlier versions do not report whether they are participating.
+        let is_participating = decode::<DiskHistory>(&reply.extension)
+            .map_or(true, |history| history.is_participating);
+        match reply.answer {
+            Ok(welcome) if is_participating => ProbeResult::Running((&welcome.card).into()),
+            _ => ProbeResult::NotRunning,
+        }
+    }
+
+    /// Returns the reply to a handshake at this address, or why there is none.
+    async fn greet(&self, server: Server, address: &str) -> Result<Reply, ProbeResult> {
         let Ok(Ok((socket, _))) = timeout(CONNECT_TIMEOUT, system::connect(address)).await else {
-            return ProbeResult::NotRunning;
+            return Err(ProbeResult::NotRunning);
         };
 
         // All versions answer a client's handshake and include the identity of their incarnation.
@@ -366,17 +426,9 @@ impl Admission {
 
         match timeout(CHECK_TIMEOUT, handshake::call(socket, &hello, &[], self.tls.as_ref())).await
         {
-            Ok(Ok((_, reply))) => {
-                // Earlier versions do not report whether they are participating.
-                let is_participating = decode::<DiskHistory>(&reply.extension)
-                    .map_or(true, |history| history.is_participating);
-                match reply.answer {
-                    Ok(welcome) if is_participating => ProbeResult::Running((&welcome.card).into()),
-                    _ => ProbeResult::NotRunning,
-                }
-            }
-            Ok(Err(_)) => ProbeResult::NotRunning,
-            Err(_) => ProbeResult::Unresponsive,
+            Ok(Ok((_, reply))) => Ok(reply),
+            Ok(Err(_)) => Err(ProbeResult::NotRunning),
+            Err(_) => Err(ProbeResult::Unresponsive),
         }
     }
 }

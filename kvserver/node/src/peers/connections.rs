@@ -7,9 +7,7 @@
 
 use crate::peers::address_book::Stage;
 use crate::peers::admission::Admission;
-use crate::peers::control::{
-    ClusterInfo, ControlRpcClient, ControlRpcRequest, ControlRpcResponse, QueryError, query_server,
-};
+use crate::peers::control::{ClusterInfo, ControlClient, QueryError, query_server};
 use crate::peers::counted::CountingStream;
 use crate::peers::peer_rpc::{PeerRpcClient, PeerRpcRequest, PeerRpcResponse};
 use crate::peers::profiles::{EtcdAddress, ProfileTable};
@@ -43,7 +41,7 @@ pub(crate) struct Peer {
     /// Requests that only servers may send.
     pub(crate) internal: PeerRpcClient<End<PeerRpcRequest, PeerRpcResponse>>,
     /// Requests that servers may send before they belong to the same cluster.
-    pub(crate) control: ControlRpcClient<End<ControlRpcRequest, ControlRpcResponse>>,
+    pub(crate) control: ControlClient,
 }
 
 impl Peer {
@@ -103,10 +101,7 @@ impl Peers {
     /// Returns another server's status, if it responds in time.
     pub(crate) async fn status(&self, server: Server) -> Option<NodeStatus> {
         let peer = self.get(server).ok()?;
-        match timeout(RESPONSE_TIMEOUT, peer.node.status(context())).await {
-            Ok(Ok(status)) => Some(status),
-            _ => None,
-        }
+        timeout(RESPONSE_TIMEOUT, peer.node.status(context())).await.ok()?.ok()
     }
 
     /// Returns the other members on which one of these health checks fails.
@@ -148,6 +143,8 @@ struct PeerConnector {
     admission: Rc<Admission>,
     /// The number of attempts. If there are several possible addresses, they are tried in turn.
     attempts: Cell<usize>,
+    /// The last attempt at which an address accepted the connection.
+    last_reached: Cell<usize>,
     refusals: Refusals,
     metrics: Arc<Metrics>,
 }
@@ -196,6 +193,12 @@ impl PeerConnector {
         // Count only Raft's failures: other connections also go to servers that have left.
         if result.is_err() && hello.purpose == Purpose::StoreRaft {
             metrics.etcd.record_peer_failure(*to);
+        }
+        if result.is_ok() {
+            self.last_reached.set(attempt);
+        } else if attempt.wrapping_sub(self.last_reached.get()) >= addresses.len() {
+            // The server is down at all of its addresses, so it refuses nothing.
+            self.refusals.borrow_mut().remove(to);
         }
         let (socket, _) = result?;
 
@@ -282,7 +285,7 @@ impl Dialer<'_> {
         let connect_peer = |server| {
             let node = NodeClient::from(self.endpoint(server, Purpose::Node));
             let internal = PeerRpcClient::from(self.endpoint(server, Purpose::Peer));
-            let control = ControlRpcClient::from(self.endpoint(server, Purpose::Control));
+            let control = ControlClient::from(self.endpoint(server, Purpose::Control));
             (server, Peer { node, internal, control })
         };
 
@@ -335,6 +338,7 @@ impl Dialer<'_> {
             hello,
             to,
             admission,
+            last_reached: Cell::new(0),
             attempts: Cell::new(0),
             refusals: self.refusals.clone(),
             metrics: self.metrics.clone(),

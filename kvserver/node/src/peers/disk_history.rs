@@ -56,15 +56,6 @@ pub(crate) struct KnownServer {
     pub(crate) confirmed_index: Index,
 }
 
-/// The comparison result for a server that is allowed to participate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StartStatus {
-    /// It has not restarted.
-    Same,
-    /// It has restarted, and there is no evidence against accepting it.
-    Restarted,
-}
-
 /// Why a server must not participate in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Conflict {
@@ -135,10 +126,10 @@ impl KnownServer {
         &self,
         current: DiskIdentity,
         history: Option<&DiskHistory>,
-    ) -> Result<StartStatus, Conflict> {
+    ) -> Result<(), Conflict> {
         let previous = self.identity;
         if current == previous {
-            return Ok(StartStatus::Same);
+            return Ok(());
         }
 
         if current.disk != previous.disk {
@@ -149,7 +140,7 @@ impl KnownServer {
         }
 
         // Earlier versions do not send a history.
-        let Some(history) = history else { return Ok(StartStatus::Restarted) };
+        let Some(history) = history else { return Ok(()) };
         // If the accepted start has another nonce in this history, it ran on another copy.
         if history
             .starts
@@ -165,7 +156,7 @@ impl KnownServer {
             });
         }
 
-        Ok(StartStatus::Restarted)
+        Ok(())
     }
 }
 

@@ -7,7 +7,7 @@
 //! write only the first four fields.
 
 use crate::peers::disk_history::{
-    Conflict, DiskHistory, DiskIdentity, KnownServer, PeerRefusal, RefusalAction, StartStatus,
+    Conflict, DiskHistory, DiskIdentity, KnownServer, PeerRefusal, RefusalAction,
 };
 use crate::storage::cluster_files::format_servers;
 use crate::storage::directory::DataDir;
@@ -125,8 +125,8 @@ impl Disks {
 
         let Some(record) = self.get(server) else { return Ok(None) };
         match record.compare(identity.into(), history) {
-            Ok(StartStatus::Same) => Ok(None),
-            Ok(StartStatus::Restarted) => Ok(Some(record)),
+            Ok(()) if record.identity == identity.into() => Ok(None),
+            Ok(()) => Ok(Some(record)),
             Err(conflict) => Err(PeerRefusal {
                 reason: describe_conflict(server, conflict),
                 consequence: RefusalAction::Outdated,
@@ -144,14 +144,11 @@ impl Disks {
         identity: DiskIdentity,
         address: Option<&str>,
     ) -> Result<(), PeerRefusal> {
-        let previous = self.known_servers.borrow().get(&server).cloned();
-        let confirmed = previous.as_ref().map_or(0, |record| record.confirmed_index);
+        let previous = self.get(server);
+        let confirmed_index = previous.as_ref().map_or(0, |record| record.confirmed_index);
         let known_address = previous.as_ref().and_then(|record| record.address.clone());
-        let record = KnownServer {
-            identity,
-            address: address.map(str::to_owned).or(known_address),
-            confirmed_index: confirmed,
-        };
+        let address = address.map(str::to_owned).or(known_address);
+        let record = KnownServer { identity, address, confirmed_index };
         if previous.as_ref() == Some(&record) {
             return Ok(());
         }

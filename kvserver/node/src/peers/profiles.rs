@@ -74,7 +74,7 @@ impl Profiles {
         own: Profile,
         etcd_address: Option<String>,
     ) -> io::Result<Profiles> {
-        let mut known = match dir.read(FILE)? {
+        let mut known = match dir.read(FILE)?.filter(|text| !text.trim().is_empty()) {
             Some(text) => {
                 serde_json::from_str(&text).map_err(|_| dir.invalid_line_error(FILE, &text))?
             }

@@ -15,7 +15,7 @@ use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use futures::future::{join_all, select_ok};
 use labrpc::{context, system};
 use raft::core::Server;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -30,14 +30,16 @@ impl Peers {
     /// Asks all peers, and then either rejoins the cluster or is excluded from it.
     pub(crate) async fn rejoin(self: Rc<Self>) {
         let address_book = &self.admission.address_book;
+        let mut logged_reasons = BTreeSet::new();
         while address_book.stage() == Stage::Checking {
             let responses = self.query_peers().await;
-            let refusals: Vec<&PeerRefusal> = responses.values().flatten().collect();
-            for refusal in &refusals {
-                address_book.handle_refusal(refusal);
-            }
-
-            if refusals.iter().any(|refusal| refusal.consequence == RefusalAction::AskAgain) {
+            let mut refusals = responses.values().flatten();
+            if let Some(refusal) =
+                refusals.find(|refusal| refusal.consequence == RefusalAction::AskAgain)
+            {
+                if logged_reasons.insert(refusal.reason.clone()) {
+                    tracing::warn!("waiting to rejoin the cluster: {}", refusal.reason);
+                }
                 sleep(RETRY_DELAY).await;
                 continue;
             }
@@ -58,8 +60,8 @@ impl Peers {
         }
     }
 
-    /// Asks all peers whether this server may rejoin. Returns those that responded, each with its
-    /// refusal, if any.
+    /// Asks all peers whether this server may rejoin, and obeys their refusals. Returns those that
+    /// responded, each with its refusal, if any.
     async fn query_peers(&self) -> BTreeMap<Server, Option<PeerRefusal>> {
         let Admission { address_book, disks, .. } = &*self.admission;
         let requests = self.members().map(async |(server, peer)| {
@@ -78,10 +80,10 @@ impl Peers {
                 disks.identity.clone(),
                 disks.history.clone(),
             );
-            match timeout(CHECK_TIMEOUT, request).await {
-                Ok(Ok(decision)) => Some((server, decision.err())),
-                _ => None,
-            }
+            let decision = timeout(CHECK_TIMEOUT, request).await.ok()?.ok()?;
+            let Err(refusal) = decision else { return Some((server, None)) };
+            let refusal = self.admission.clone().handle_refusal(server, addresses, refusal).await;
+            Some((server, Some(refusal)))
         });
 
         join_all(requests).await.into_iter().flatten().collect()

@@ -44,7 +44,7 @@ pub(crate) struct Roster {
 
 impl Roster {
     pub(crate) fn open(dir: &DataDir) -> io::Result<Roster> {
-        let state = match dir.read(FILE)? {
+        let state = match dir.read(FILE)?.filter(|text| !text.trim().is_empty()) {
             Some(text) => {
                 serde_json::from_str(&text).map_err(|_| dir.invalid_line_error(FILE, &text))?
             }

@@ -1,8 +1,8 @@
 //! Copied, cloned or restored data directories must never displace the running original or lose an
 //! acknowledged write.
 
-use super::Servers;
 use super::servers::assert_fails_with;
+use super::{Servers, wait_until};
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_node::{DataDir, Settings, StartError};
 use kvclient::protocol::Server;
@@ -16,6 +16,9 @@ use tokio::time::sleep;
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_copied_directory_runs_only_after_recover_or_adopt),
     case!(3, a_clone_is_refused_while_the_original_is_running),
+    case!(3, a_server_of_another_cluster_with_the_same_name_excludes_nobody),
+    case!(3, a_server_that_is_down_no_longer_counts_as_refused),
+    case!(3, a_server_learns_again_what_its_emptied_files_said_about_the_others),
     case!(3, servers_without_fsync_do_not_report_durable_entries),
     case!(3, peers_detect_a_disk_rollback),
     case!(3, a_stalled_peer_does_not_hide_a_rollback_from_the_others),
@@ -107,6 +110,58 @@ async fn a_clone_is_refused_while_the_original_is_running(servers: &Servers) {
     servers.restart(3, |_| {}).await;
     servers.stop(1).await;
     servers.put("m").await;
+}
+
+async fn a_server_of_another_cluster_with_the_same_name_excludes_nobody(servers: &Servers) {
+    servers.disable_judge();
+    servers.start().await;
+    servers.put("other").await;
+    servers.stop_all().await;
+    let other_disk = servers.disk(3);
+    servers.wipe(&[1, 2, 3]);
+    servers.start().await;
+    servers.put("k").await;
+    servers.stop(3).await;
+    servers.replace_disk(3, other_disk);
+    servers.restart(3, |_| {}).await;
+
+    let assert_unharmed = async || {
+        sleep(Duration::from_secs(10)).await;
+        for server in 1..=2 {
+            assert_eq!(servers.read(server, "k", Consistency::Strong).await.as_deref(), Ok("x"));
+        }
+    };
+    assert_unharmed().await;
+    servers.wait_for_problem(3, "another cluster with the same name").await;
+    assert_eq!(servers.read(3, "other", Consistency::Strong).await, Err(NodeError::NoLeader));
+
+    // A restarted server asks for objections, and a former member's address still gets gossip.
+    servers.reboot(1, |_| {}).await;
+    assert_unharmed().await;
+    while servers.node(1).leave(context(), Server(3)).await.expect("s1 is running").is_err() {}
+    assert_unharmed().await;
+}
+
+async fn a_server_that_is_down_no_longer_counts_as_refused(servers: &Servers) {
+    servers.start().await;
+    servers.stop(3).await;
+    servers.wipe(&[3]);
+    servers.restart(3, |settings| settings.cluster = "other".to_owned()).await;
+    let is_refused = async || servers.status(1).await.members[2].refused.is_some();
+    wait_until("the refusal", async || is_refused().await).await;
+    servers.stop(3).await;
+    wait_until("the end of the refusal", async || !is_refused().await).await;
+}
+
+async fn a_server_learns_again_what_its_emptied_files_said_about_the_others(servers: &Servers) {
+    servers.use_tls();
+    servers.start().await;
+    for file in ["profiles", "roster"] {
+        servers.stop(2).await;
+        servers.write_file(2, file, "");
+        servers.restart(2, |_| {}).await;
+        wait_until(file, async || servers.read_file(2, file).contains("s1")).await;
+    }
 }
 
 async fn servers_without_fsync_do_not_report_durable_entries(servers: &Servers) {

@@ -23,6 +23,7 @@ use tokio::time::sleep;
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connections),
     case!(3, only_the_key_that_a_member_uses_has_its_rights),
+    case!(3, a_key_that_is_replaced_without_a_restart_loses_its_rights),
     case!(3, an_unused_certificate_may_only_join),
     case!(3, a_server_that_missed_a_removal_does_not_write_for_the_removed_one),
     case!(3, a_new_server_joins_although_the_leader_that_announced_it_is_gone),
@@ -174,6 +175,26 @@ async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
         if !changes_address {
             assert_refused_as_server(servers, &server_hello(servers, 3, &new_tls).await, &old_tls)
                 .await;
+        }
+    }
+}
+
+async fn a_key_that_is_replaced_without_a_restart_loses_its_rights(servers: &Servers) {
+    let certificates = start(servers).await;
+    for (name, others) in [("s3", [1, 2]), ("s1", [2, 3])] {
+        // Let the servers open all their connections.
+        sleep(Duration::from_secs(10)).await;
+        let old_tls = steal_certificate(certificates, name);
+        let clients = others.map(|server| connect(servers, server, &old_tls));
+        for client in &clients {
+            put(client).await.expect("the certificate is a member's");
+        }
+
+        fs::remove_dir_all(certificates.folder(name)).expect("the directory can be deleted");
+        certificates.files(name);
+        sleep(Duration::from_secs(15)).await;
+        for client in &clients {
+            assert!(put(client).await.is_err(), "the old key of {name} still works");
         }
     }
 }

@@ -105,10 +105,8 @@ impl World {
         };
         match known.compare(candidate.identity(), Some(&candidate.history())) {
             Err(_) => RefusalAction::Outdated,
-            Ok(StartStatus::Same) => RefusalAction::None,
-            Ok(StartStatus::Restarted) => {
-                self.probe(other.accepted_process, observer).action_for(candidate.identity())
-            }
+            Ok(()) if known.identity == candidate.identity() => RefusalAction::None,
+            Ok(()) => self.probe(other.accepted_process, observer).action_for(candidate.identity()),
         }
     }
 
