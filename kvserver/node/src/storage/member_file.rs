@@ -44,3 +44,17 @@ impl MemberFile {
         }
     }
 }
+
+#[test]
+fn only_the_name_of_another_cluster_disproves_a_file() {
+    let folder = tempfile::tempdir().expect("the directory can be created");
+    let mut settings = Settings::new("kv", raft::core::Server(1), [].into(), PathBuf::new());
+    settings.member_file_folders.push(folder.path().to_owned());
+    let file = &MemberFile::all(&settings)[0];
+    assert!(!file.exists());
+    for (bytes, counts) in [(&b"kv\n"[..], true), (b"", true), (b"\xff", true), (b"other\n", false)]
+    {
+        std::fs::write(file.path(), bytes).expect("the file can be written");
+        assert_eq!(file.exists(), counts, "{bytes:?}");
+    }
+}

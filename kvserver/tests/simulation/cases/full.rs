@@ -29,6 +29,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, newer_commands_work_while_a_member_is_down),
     case!(3, the_limit_on_results_does_not_change_what_a_transaction_does),
     case!(1, a_transaction_is_refused_if_its_response_exceeds_a_message),
+    case!(1, ranges_and_watches_say_that_they_exceed_a_message),
     case!(1, a_watch_ends_at_a_revision_with_too_many_events),
     case!(3, a_snapshot_replaces_the_data_if_there_is_no_memory_for_both),
     case!(1, the_log_gives_way_before_writes_are_refused),
@@ -213,11 +214,39 @@ async fn the_limit_on_results_does_not_change_what_a_transaction_does(servers: &
 async fn a_transaction_is_refused_if_its_response_exceeds_a_message(servers: &Servers) {
     servers.start().await;
     write(servers, "large", 200_000).await.expect("there is no quota");
-    let reads = vec![Operation::Read(Read::of(Keys::all())); 100];
-    for operations in [reads.clone(), [vec![put("a", "1", 0)], reads].concat()] {
-        assert_fails_with(execute(servers, transaction(operations)).await, "limit of 16.0 MiB");
+    for keys in [Keys::all(), Keys::One("large".into())] {
+        let reads = vec![Operation::Read(Read::of(keys)); 100];
+        for operations in [reads.clone(), [vec![put("a", "1", 0)], reads].concat()] {
+            assert_fails_with(execute(servers, transaction(operations)).await, "limit of 16.0 MiB");
+        }
     }
     assert_eq!(servers.read(1, "a", Consistency::Strong).await.as_deref(), Ok(""));
+}
+
+async fn ranges_and_watches_say_that_they_exceed_a_message(servers: &Servers) {
+    servers.disable_judge();
+    servers.start().await;
+    for number in 0..17 {
+        let key = format!("{number:02}{}", "k".repeat(1 << 20));
+        write(servers, &key, 0).await.expect("there is no quota");
+    }
+    let node = servers.node(1);
+    let range = node.find(context(), Read::of(Keys::all()), Consistency::Strong).await;
+    assert_fails_with(range.expect("s1 answers"), "limit of 16.0 MiB");
+
+    let before = write(servers, "a", 1).await.expect("there is no quota");
+    let deletion = execute(servers, Command::Do(delete_all())).await.expect("deletes work");
+    let events =
+        async |keys, from| node.events(context(), keys, Some(from), 0).await.expect("s1 answers");
+    // Ten of the keys fit, but only without their previous pairs.
+    for (keys, count, next) in
+        [(Keys::all(), 1, deletion), (Keys::with_prefix(b"0"), 10, deletion + 1)]
+    {
+        let Ok(Ok(batch)) = events(keys, before).await else { panic!("these events fit") };
+        assert_eq!((batch.events.len(), batch.next), (count, next));
+    }
+    let advice = format!("watch from revision {}", deletion + 1);
+    assert_fails_with(events(Keys::all(), deletion).await, &advice);
 }
 
 async fn a_watch_ends_at_a_revision_with_too_many_events(servers: &Servers) {

@@ -17,6 +17,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, new_servers_join_an_existing_cluster_instead_of_creating_one),
     case!(3, a_cluster_can_be_created_without_an_excluded_server),
     case!(3, the_last_server_becomes_a_cluster_that_refuses_the_old_servers),
+    case!(1, a_damaged_file_is_named_with_a_remedy),
     case!(3, an_interrupted_recovery_must_be_completed_before_starting),
     case!(3, a_recovered_cluster_does_not_start_without_its_snapshot),
 ];
@@ -133,6 +134,17 @@ async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers:
     servers.wait_for_voters(1, 2).await;
     assert_eq!(servers.read(2, "a", Consistency::Strong).await.as_deref(), Ok("x"));
     servers.reboot(1, |_| {}).await;
+}
+
+async fn a_damaged_file_is_named_with_a_remedy(servers: &Servers) {
+    servers.start().await;
+    servers.stop(1).await;
+    for (name, bytes) in [("members", &b""[..]), ("origin", b"\xff")] {
+        let file = servers.disk(1).create(name).expect("the disk works");
+        file.write_at(0, bytes).expect("the disk works");
+        let error = servers.try_start(1, servers.settings(1)).await.expect_err(name).to_string();
+        assert!(error.contains(&format!("{name} is ")) && error.contains("replace"), "{error}");
+    }
 }
 
 async fn an_interrupted_recovery_must_be_completed_before_starting(servers: &Servers) {

@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, native_requests_are_counted_once),
+    case!(1, idle_time_does_not_count_as_commit_latency),
     case!(3, etcd_requests_are_counted_once),
     case!(3, failed_and_cancelled_requests_are_counted_once),
 ];
@@ -61,6 +62,20 @@ async fn native_requests_are_counted_once(servers: &Servers) {
         check(servers, "lease_read done", "read", node.remaining(context(), 7)).await;
         check(servers, "watch done", "other", node.events(context(), Keys::all(), None, 9)).await;
     }
+}
+
+async fn idle_time_does_not_count_as_commit_latency(servers: &Servers) {
+    servers.start().await;
+    servers.add(2, |_| {}).await;
+    servers.wait_for_voters(1, 2).await;
+    sleep(30 * SECOND).await;
+    servers.put("a").await;
+    let status = servers.status(1).await;
+    let metrics = servers.machine(1).metrics.borrow().render(&status);
+    let sum =
+        metrics.lines().find_map(|line| line.strip_prefix("raft_commit_duration_seconds_sum "));
+    let seconds: f64 = sum.expect("the metric exists").parse().expect("it is a number");
+    assert!(seconds > 0.0 && seconds < 5.0, "{seconds} s");
 }
 
 async fn etcd_requests_are_counted_once(servers: &Servers) {

@@ -7,6 +7,7 @@ use kv_cluster::NodeClient;
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_node::{Service, Settings};
 use kv_store::{Answer, Command, Done, Keys, Operation, Put, Read};
+use kvclient::protocol::KvCall;
 use labrpc::context;
 use labrpc::schema::Node;
 use raft::core::{Change, Entry, Hard, Write};
@@ -20,6 +21,7 @@ use tokio::time::sleep;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_cluster_migrates_to_the_store_while_it_is_in_use),
+    case!(3, a_refused_append_stays_refused),
     case!(3, a_server_that_was_down_during_the_migration_migrates_later),
 ];
 
@@ -156,6 +158,27 @@ async fn append_migration_entry(servers: &Servers, settings: &Settings) {
     wal.write(Write::Log(Change { from, entries: vec![entry] }));
     wal.sync().await.expect("the disk works");
     sim.exit(Node::Client(1));
+}
+
+async fn a_refused_append_stays_refused(servers: &Servers) {
+    start_legacy_cluster(servers, |_| {}).await;
+    let value = "x".repeat(600_000);
+    servers.client().await.put("long", &value).await.expect("the write succeeds");
+    let call = KvCall::Append { key: "long".to_owned(), value: value.clone() };
+    let append = servers.request(async |node| node.operate(context(), call.clone()).await).await;
+    assert!(matches!(append, Err(NodeError::TooLarge(_))), "{append:?}");
+    servers.put("later").await;
+    servers.wait_for_key(1, "later").await;
+
+    // The servers execute the entry again: for a snapshot, at startup, and as the store.
+    servers.node(1).snapshot(context()).await.expect("s1 is running").expect("it is taken");
+    servers.reboot(3, |settings| settings.trailing_entries = u64::MAX).await;
+    finalize(&servers.node(1)).await;
+    wait_until_migrated(servers).await;
+    for server in 1..=3 {
+        let read = servers.read(server, "long", Consistency::Strong).await;
+        assert_eq!(read.map(|value| value.len()), Ok(value.len()), "s{server}");
+    }
 }
 
 async fn a_server_that_was_down_during_the_migration_migrates_later(servers: &Servers) {

@@ -1,6 +1,7 @@
 //! Users, roles and the audit log.
 
 use super::Servers;
+use super::servers::assert_fails_with;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{Cluster, Options};
@@ -13,9 +14,12 @@ use scenario::Scenario;
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::sleep;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, etcd_clients_manage_users_and_roles),
+    case!(3, the_last_server_knows_its_users_and_keys_after_a_restart),
     case!(3, native_calls_check_permissions_and_are_audited_without_secrets),
 ];
 
@@ -93,6 +97,48 @@ pub(super) fn capture_log(servers: &Servers) -> Rc<RefCell<String>> {
         false
     });
     log
+}
+
+async fn the_last_server_knows_its_users_and_keys_after_a_restart(servers: &Servers) {
+    servers.start().await;
+    servers.put("a").await;
+    servers.wait_for_key(1, "a").await;
+    servers.node(1).snapshot(context()).await.expect("s1 is running").expect("it is taken");
+    let token = add_users(servers).await;
+    let root = async |path, request: Value| {
+        servers.json_with_token(1, path, Some(&token), &request).await.expect(path);
+        // Let the disk learn that the entry is committed.
+        sleep(Duration::from_secs(2)).await;
+    };
+    let read_as = async |user: &str, key: &str| {
+        let credentials = Some(Credentials::Password(user.to_owned(), Secret("secret".to_owned())));
+        let cluster =
+            Cluster::new(vec![servers.address(1)], Options { credentials, ..Options::default() });
+        let read = cluster.nodes()[0].1.read(context(), key.to_owned(), Consistency::Stale).await;
+        Some(read.ok()?.ok()?.value)
+    };
+    root("kv/put", json!({"key": "Yg==", "value": "eA=="})).await;
+    servers.stop_all().await;
+
+    // A server that keeps its whole log applies nothing at startup.
+    servers.restart(1, |settings| settings.trailing_entries = u64::MAX).await;
+    assert_fails_with(servers.read(1, "a", Consistency::Stale).await, "users or roles");
+    servers.reboot(1, |_| {}).await;
+    sleep(Duration::from_secs(3)).await;
+    servers.read(1, "a", Consistency::Stale).await.expect_err("a login is required");
+    assert_eq!(read_as("root", "b").await.as_deref(), Some("x"));
+    assert_eq!(read_as("ann", "a").await.as_deref(), Some("x"));
+
+    // The log ends with a revocation, which s3 misses.
+    servers.restart(2, |_| {}).await;
+    sleep(Duration::from_secs(5)).await;
+    root("auth/user/revoke", json!({"name": "ann", "role": "writer"})).await;
+    servers.stop_all().await;
+    servers.restart(1, |_| {}).await;
+    assert_eq!(read_as("ann", "a").await, None);
+    servers.restart(3, |_| {}).await;
+    sleep(Duration::from_secs(10)).await;
+    root("kv/put", json!({"key": "Yg=="})).await;
 }
 
 async fn native_calls_check_permissions_and_are_audited_without_secrets(servers: &Servers) {
