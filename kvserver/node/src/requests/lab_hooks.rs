@@ -4,10 +4,10 @@
 //! The lab service is the key/value service that students write in lab 3. It knows nothing of these
 //! concerns, so the server adds them through hooks.
 
-use crate::storage::disk_machine::{DiskMachine, NextSnapshot};
+use crate::storage::disk_machine::{DiskMachine, NextSnapshot, execute_lab_request};
 use crate::storage::meter::Meter;
 use kv_http::metrics::Kind;
-use kvclient::protocol::{KvCall, KvOutcome, MAX_OPERATION_BYTES, Request};
+use kvclient::protocol::{KvCall, KvOutcome, Request};
 use kvserver::{Machine, MachineHooks};
 use raft::core::{Index, Snap};
 use std::rc::Rc;
@@ -31,10 +31,7 @@ impl MachineHooks for NodeHooks {
 
     fn execute(&self, machine: &mut Machine, index: Index, request: &Request) -> KvOutcome {
         let started_at = Instant::now();
-        let outcome = match replace_oversized_append(machine, request) {
-            Some(replacement) => machine.execute(request.op, &replacement),
-            None => machine.execute(request.op, &request.call),
-        };
+        let outcome = execute_lab_request(machine, request);
         self.meter.record_execution(index, Kind::from_call(&request.call), started_at);
         outcome
     }
@@ -47,19 +44,4 @@ pub(crate) const VALUE_TOO_LONG_MESSAGE: &str =
 /// Whether an append was refused because the value would have become too long.
 pub(crate) fn is_too_long(call: &KvCall, outcome: &KvOutcome) -> bool {
     matches!((call, outcome), (KvCall::Append { .. }, KvOutcome::Swapped { swapped: false }))
-}
-
-/// If an append would make a value too large for a request, returns a failing compare-and-swap to
-/// execute instead. That way all servers behave the same, and the state machine remembers the
-/// result for retries.
-fn replace_oversized_append(machine: &Machine, request: &Request) -> Option<KvCall> {
-    let KvCall::Append { key, value } = &request.call else { return None };
-    let current = machine.keys().get(key)?;
-    let is_oversized = key.len() + current.len() + value.len() > MAX_OPERATION_BYTES;
-    if !is_oversized {
-        return None;
-    }
-
-    // Expect a value that differs from the current one, so that the swap always fails.
-    Some(KvCall::Cas { key: key.clone(), from: format!("{current}?"), to: String::new() })
 }

@@ -9,7 +9,7 @@ use crate::replication::{
     is_replica_entry, lab_request,
 };
 use crate::storage::data_view::DataView;
-use crate::storage::disk_machine::{DiskMachine, NextSnapshot, migrate};
+use crate::storage::disk_machine::{DiskMachine, NextSnapshot, migrate, replay_lab_entry};
 use crate::storage::meter::Meter;
 use kv_http::metrics::Kind;
 use kv_store::Revision;
@@ -70,7 +70,7 @@ impl Machine for NodeMachine {
         self.select_service(entry.bytes);
         if let Epoch::Lab(machine) = &mut self.epoch {
             // Before the migration, the lab service executes its requests.
-            kvserver::replay(machine, entry.bytes);
+            replay_lab_entry(machine, entry.bytes);
             self.trace_hash_only(entry);
         } else if let Some(request) = lab_request(entry.bytes) {
             // After the migration, the store executes them.

@@ -11,6 +11,7 @@ use crate::replication::{
 };
 use crate::storage::data_view::DataView;
 use kv_store::Revision;
+use kvclient::protocol::{KvCall, KvOutcome, MAX_OPERATION_BYTES, Request};
 use kvserver::Machine;
 use labrpc::schema::state_digest;
 use labrpc::system::run_blocking;
@@ -119,6 +120,30 @@ pub(crate) fn has_no_file(data: &[u8]) -> bool {
     descriptor.is_empty()
 }
 
+/// Executes a request of the lab service. Every execution of its entry must go through here, or a
+/// refused append would take effect later.
+///
+/// If an append would make a value too large for a request, a failing compare-and-swap takes its
+/// place, so that the state machine remembers the result for retries.
+pub(crate) fn execute_lab_request(machine: &mut Machine, request: &Request) -> KvOutcome {
+    if let KvCall::Append { key, value } = &request.call
+        && let Some(current) = machine.keys().get(key)
+        && key.len() + current.len() + value.len() > MAX_OPERATION_BYTES
+    {
+        // Expect a value that differs from the current one, so that the swap always fails.
+        let swap = KvCall::Cas { key: key.clone(), from: format!("{current}?"), to: String::new() };
+        return machine.execute(request.op, &swap);
+    }
+    machine.execute(request.op, &request.call)
+}
+
+/// Executes an entry of the lab service, if it contains a request.
+pub(crate) fn replay_lab_entry(machine: &mut Machine, entry: &[u8]) {
+    if let Ok(request) = labrpc::decode(entry) {
+        execute_lab_request(machine, &request);
+    }
+}
+
 /// Converts the state of the lab service to a store. `entry` is the migration entry, which contains
 /// the revision that the keys get.
 pub(crate) fn migrate(machine: Machine, entry: &[u8]) -> StoreMachine {
@@ -203,7 +228,7 @@ impl DiskMachine {
 
         match self {
             DiskMachine::New => {}
-            DiskMachine::Lab(machine) => kvserver::replay(machine, entry.bytes),
+            DiskMachine::Lab(machine) => replay_lab_entry(machine, entry.bytes),
             DiskMachine::Store(log) => log.replay(entry),
         }
     }
