@@ -1,7 +1,8 @@
 //! JSON values that are replicated as *metadata* of the store: named values next to the keys, in
 //! which servers keep their own state, such as announced members.
 
-use crate::replication::{Entry, Machine, Replica, StoreMachine, decode_entry};
+use crate::replication::{Machine, Replica, StoreMachine};
+use crate::storage::replay::has_command;
 use kv_cluster::protocol::{NodeError, StoreResult};
 use kv_store::{Answer, Bytes, Command, Done};
 use raft::core::{Index, Log};
@@ -22,16 +23,11 @@ pub(crate) trait Metadata: Default + PartialEq + Serialize + DeserializeOwned {
 
     /// Returns the index of the last entry in `log` that tries to change the value.
     fn last_change(log: &Log) -> Option<Index> {
-        let is_change = |bytes: &[u8]| {
-            let Some((_, command)) = decode_entry(bytes) else { return false };
-            let Ok(entry) = labrpc::decode::<Entry>(command) else { return false };
-            let Entry::Command(command) = entry.request() else { return false };
-            matches!(command, Command::SetMetadata { name, .. } if name == Self::NAME)
+        let is_change = |command: &Command| match command {
+            Command::SetMetadata { name, .. } => name == Self::NAME,
+            _ => false,
         };
-        let offset = log
-            .entries()
-            .iter()
-            .rposition(|entry| entry.command.as_deref().is_some_and(is_change))?;
+        let offset = log.entries().iter().rposition(|entry| has_command(entry, is_change))?;
         let (base_index, _) = log.base();
         Some(base_index + 1 + offset as Index)
     }

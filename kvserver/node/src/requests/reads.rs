@@ -152,27 +152,31 @@ impl Router {
             ));
         }
         let disk_state = match Box::pin(disk_copy.get(&engine.wal)).await {
+            // A leader has appeared meanwhile, and its entries may have changed the files.
+            _ if raft.state().leader_id.is_some() => return Ok(None),
             Ok(disk_state) => disk_state,
-            // The leader's entries have changed the files.
-            Err(_) if raft.state().leader_id.is_some() => return Ok(None),
             Err(error) => return Err(NodeError::Invalid(format!("cannot read the disk: {error}"))),
         };
 
-        // Do not use the disk if its users or roles differ from those in memory, by which the
-        // caller was authorized.
-        let has_other_users = match (&disk_state.machine, &engine.backend) {
-            (DiskMachine::Store(log), Backend::Store(store)) => {
-                let disk_version = log.machine.store.auth().version();
-                store.with_store(|store| store.auth().version()) != disk_version
-            }
-            _ => false,
-        };
-        if has_other_users { Ok(None) } else { Ok(Some(disk_state)) }
+        // The caller was authorized by the users and roles in memory. They are outdated if the
+        // server has applied nothing at startup, because it keeps its whole log.
+        if let DiskMachine::Store(log) = &disk_state.machine
+            && let Backend::Store(store) = &engine.backend
+            && store.with_store(|store| store.auth().version())
+                != log.machine.store.auth().version()
+        {
+            return Err(NodeError::Invalid(
+                "cannot read without a leader: changes to users or roles have not been applied \
+                 yet. Start the other servers, or restart this one without storage.trace"
+                    .to_owned(),
+            ));
+        }
+        Ok(Some(disk_state))
     }
 
     /// Waits until a read with this consistency level is possible, and returns where to serve it.
     async fn read_target(&self, consistency: Consistency) -> Result<ReadTarget, NodeError> {
-        let Router { host, engine, .. } = self;
+        let engine = &self.engine;
         let raft = engine.raft();
         let leader = raft.state().leader_id;
         let local_target = |age_ms| {
@@ -190,11 +194,7 @@ impl Router {
         match leader {
             Some(leader) if leader != self.peers.me => match &engine.backend {
                 // The server fetches only the leader's read index, and serves the read itself.
-                Backend::Store(store) => {
-                    let catch_up_result =
-                        store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
-                    catch_up_result.map(|()| local_target(Some(0))).map_err(|_| NodeError::NoLeader)
-                }
+                Backend::Store(_) => self.caught_up_store().await.map(|_| local_target(Some(0))),
                 Backend::Lab(_) => Ok(ReadTarget::Leader(leader)),
             },
             // A new leader does not know what its predecessors committed until a majority has

@@ -6,12 +6,13 @@
 //! applied at startup. Raft sees those entries as covered by a snapshot that exists only in this
 //! process.
 
-use crate::replication::read_migration_entry;
+use crate::replication::{self, decode_entry, read_migration_entry};
 use crate::settings::Settings;
 use crate::storage::disk_machine::{
     LoadedSnapshot, has_no_file, rebuild_machine, snapshot_members,
 };
 use crate::storage::meter::Meter;
+use kv_store::Command;
 use raft::core::reserved::{members_in, with_members};
 use raft::core::{Durable, Entry, Index, Log, Saved, Snap, Write};
 use raft::storage::Store;
@@ -54,10 +55,18 @@ pub(crate) fn migration_entry_index(log: &Log) -> Option<Index> {
     find_migration_entry(base_index + 1, log.entries())
 }
 
+/// Whether an entry contains a command for the store that meets a condition.
+pub(crate) fn has_command(entry: &Entry, condition: impl Fn(&Command) -> bool) -> bool {
+    let Some((_, bytes)) = entry.command.as_deref().and_then(decode_entry) else { return false };
+    let Ok(entry) = labrpc::decode::<replication::Entry>(bytes) else { return false };
+    matches!(entry.request(), replication::Entry::Command(command) if condition(command))
+}
+
 /// Applies the entries known to be committed, except the last few, so that lagging followers can
 /// receive entries instead of a snapshot. Entries up to the migration entry are always applied, so
-/// that the migration is complete before the server participates. Returns the snapshot for Raft, if
-/// there is one, and its state machine.
+/// that the migration is complete before the server participates. So are those up to the last
+/// change of users or roles, by which requests are authorized even without a leader. Returns the
+/// snapshot for Raft, if there is one, and its state machine.
 pub(crate) fn replay_committed(
     wal: Wal,
     (mut saved, entries): (Saved, Entries),
@@ -70,7 +79,7 @@ pub(crate) fn replay_committed(
     let mut upto = committed.saturating_sub(settings.trailing_entries).max(tail_start);
 
     // Read the log. `base` is the index and term of the last applied entry, and `tail` has the
-    // entries after it. At a committed migration entry, the whole tail is applied.
+    // entries after it. At a committed entry that cannot wait, the whole tail is applied.
     let mut base = saved.log.base();
     let mut machine = rebuild_machine(&saved, base.0, &wal.snapshots())?;
     let mut members = saved.snap.as_ref().and_then(snapshot_members);
@@ -80,8 +89,10 @@ pub(crate) fn replay_committed(
         if migration_index.is_none() {
             migration_index = find_migration_entry(index, std::slice::from_ref(&entry));
         }
-        if migration_index == Some(index) && index <= committed {
-            upto = upto.max(index);
+        let changes_users = || has_command(&entry, |command| matches!(command, Command::Auth(_)));
+        if index > upto && index <= committed && (migration_index == Some(index) || changes_users())
+        {
+            upto = index;
         }
         tail.push(entry);
         if index <= upto {
