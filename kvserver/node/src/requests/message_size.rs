@@ -1,19 +1,34 @@
 //! The size limit for messages in the protocol of servers and `kv`.
 
 use bytesize::ByteSize;
-use kv_cluster::protocol::NodeError;
+use kv_cluster::protocol::{MAX_REQUEST_BYTES, NodeError};
 use kv_store::Answer;
 use postcard::experimental::serialized_size;
+use serde::Serialize;
 
 /// The maximum size of a message on the port for servers and `kv`. Commands and snapshot chunks are
 /// far smaller.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
-/// Refuses an answer that the client's protocol cannot carry. HTTP and etcd's API have no limit.
+/// Whether the current request's protocol has that limit. HTTP and etcd's API have none, and do not
+/// arrive through labrpc.
+fn is_limited() -> bool {
+    labrpc::incoming().is_some()
+}
+
+/// Whether this many pairs could be more than the client's protocol can carry.
+pub(super) fn may_exceed_message(pairs: u64) -> bool {
+    pairs > (MAX_MESSAGE_BYTES / MAX_REQUEST_BYTES) as u64 && is_limited()
+}
+
+/// Whether the client's protocol can carry this response.
+pub(super) fn fits_in_message(response: &impl Serialize) -> bool {
+    !is_limited() || serialized_size(response).is_ok_and(|bytes| bytes <= MAX_MESSAGE_BYTES)
+}
+
+/// Refuses an answer that the client's protocol cannot carry.
 pub(super) fn check_message_size(answer: &Answer) -> Result<(), NodeError> {
-    // Only requests in the servers' own protocol arrive through labrpc.
-    let is_native = labrpc::incoming().is_some();
-    if !is_native || serialized_size(answer).is_ok_and(|bytes| bytes <= MAX_MESSAGE_BYTES) {
+    if fits_in_message(answer) {
         return Ok(());
     }
     Err(NodeError::Invalid(format!(

@@ -1,6 +1,7 @@
 //! Writes and watches on behalf of a caller, whose permissions the store checks.
 
 use crate::replication::{WatchError, Watcher};
+use crate::requests::message_size::fits_in_message;
 use crate::requests::metadata::Metadata;
 use crate::requests::operations::operate;
 use crate::requests::results::too_many_events;
@@ -111,28 +112,42 @@ impl Router {
             events = watcher.read(&store.replica).await;
         }
 
-        metrics.events.inc_by(events.as_ref().map_or(0, Vec::len) as u64);
-        let events = match events {
-            Ok(events) => omit_previous_if_too_large(events),
-            Err(WatchError::Store(error)) => return Ok(Err(error)),
-            Err(WatchError::TooLarge(revision)) => {
-                return Err(NodeError::Invalid(too_many_events(revision)));
+        let next = watcher.next_revision(&store.replica);
+        match events.and_then(|events| fit_into_message(events, next)) {
+            Ok(batch) => {
+                metrics.events.inc_by(batch.events.len() as u64);
+                Ok(Ok(batch))
             }
-        };
-        Ok(Ok(Events { events, next: watcher.next_revision(&store.replica) }))
+            Err(WatchError::Store(error)) => Ok(Err(error)),
+            Err(WatchError::TooLarge(revision)) => {
+                Err(NodeError::Invalid(too_many_events(revision)))
+            }
+        }
     }
 }
 
-/// Omits the previous key/value pairs if the events would exceed the message size limit. A single
-/// deletion may have removed thousands of large values.
-fn omit_previous_if_too_large(mut events: Vec<Event>) -> Vec<Event> {
-    const MAX_BYTES: usize = 8 << 20;
+/// Shrinks a batch that would exceed the message size limit: first by the previous key/value pairs,
+/// and then by its last revision. A single deletion may have removed thousands of large pairs.
+fn fit_into_message(mut events: Vec<Event>, mut next: Revision) -> Result<Events, WatchError> {
+    const MAX_VALUE_BYTES: usize = 8 << 20;
 
-    if events.iter().map(Event::value_bytes).sum::<usize>() > MAX_BYTES {
+    let value_bytes: usize = events.iter().map(Event::value_bytes).sum();
+    if value_bytes > MAX_VALUE_BYTES || !fits_in_message(&events) {
         for event in &mut events {
             let (Event::Put(_, old) | Event::Delete(_, _, old)) = event;
             *old = None;
         }
     }
-    events
+
+    // Only the last revision can be large, because a batch ends after such a revision.
+    if !fits_in_message(&events)
+        && let Some(last) = events.last()
+    {
+        next = last.revision();
+        events.retain(|event| event.revision() < next);
+        if events.is_empty() {
+            return Err(WatchError::TooLarge(next));
+        }
+    }
+    Ok(Events { events, next })
 }

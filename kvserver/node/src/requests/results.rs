@@ -14,7 +14,7 @@ use kv_store::{Answer, Footprint, Operation, Pair, Revision, Scan, Store};
 /// Returns the message for a watch that has reached a revision with too many events.
 pub(crate) fn too_many_events(revision: Revision) -> String {
     format!(
-        "cannot send the events of revision {revision}: they exceed this server's memory limit for \
+        "cannot send the events of revision {revision}: they exceed this server's size limit for \
          a response. Read the keys again, and watch from revision {}",
         revision + 1
     )
@@ -52,7 +52,7 @@ impl StoreServer {
             let step = self.with_store(|store| scan.step(copy.unwrap_or(store), budget));
             self.check_result_size(scan.bytes())?;
             match step {
-                Ok(Some(answer)) => return Ok(Ok(answer)),
+                Ok(Some(answer)) => return check_message_size(&answer).map(|()| Ok(answer)),
                 Err(error) => return Ok(Err(error)),
                 Ok(None) => {}
             }
@@ -83,7 +83,6 @@ impl StoreServer {
         // invalid, the write itself reports that.
         let mut measured_pairs = 0;
         if let Ok(answer) = self.scan(operation.dry_run(), None).await? {
-            check_message_size(&answer)?;
             measured_pairs = answer.pair_bytes() / size_of::<Pair>();
         }
 

@@ -15,7 +15,7 @@ use crate::replication::{
     Tracer,
 };
 use crate::requests::capacity::Capacity;
-use crate::requests::message_size::check_message_size;
+use crate::requests::message_size::may_exceed_message;
 use crate::requests::node_machine::NodeMachine;
 use crate::requests::result_memory::{ResultMemory, SmallResults};
 use futures::future::{Either, select};
@@ -471,8 +471,9 @@ impl StoreServer {
             _ => None,
         };
         let is_operation = operation.is_some();
+        let may_be_large = |pairs| pairs >= LARGE_RESULT as u64 || may_exceed_message(pairs);
         let mut memory = match operation {
-            Some(operation) if operation.max_pairs() >= LARGE_RESULT as u64 => {
+            Some(operation) if may_be_large(operation.max_pairs()) => {
                 Box::pin(self.reserve_results(operation)).await?
             }
             _ => ResultMemory::default(),
@@ -523,9 +524,6 @@ impl StoreServer {
         }
 
         let answer = self.scan(operation.clone(), None).await?;
-        if let Ok(answer) = &answer {
-            check_message_size(answer)?;
-        }
         let is_one_key = false;
         finish_get(traced, || read_outcome(&answer, is_one_key));
         Ok(answer)
