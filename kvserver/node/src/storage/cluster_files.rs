@@ -75,8 +75,9 @@ pub(crate) fn require_snapshot(dir: &DataDir, me: Server) -> io::Result<()> {
     match read_cluster(dir)? {
         Some(cluster) if cluster.initial_members == [me] && dir.exists(NAME_FILE) => {
             Err(io::Error::other(
-                "the snapshot containing the restored data is corrupt or missing. Restore the \
-                 backup again into an empty data directory",
+                "the snapshot containing the restored data is corrupt or missing. If the other \
+                 servers form a majority, replace this one. Otherwise restore a backup into an \
+                 empty data directory",
             ))
         }
         _ => Ok(()),

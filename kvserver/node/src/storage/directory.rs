@@ -48,7 +48,8 @@ impl DataDir {
     /// Returns the text of a small file, or `None` if it does not exist.
     pub(crate) fn read(&self, name: &str) -> io::Result<Option<String>> {
         let Some(file) = ignore_not_found(self.folder.open(name))? else { return Ok(None) };
-        String::from_utf8(file.read_at(0, u64::MAX)?).map(Some).map_err(io::Error::other)
+        let text = String::from_utf8(file.read_at(0, u64::MAX)?);
+        text.map(Some).map_err(|_| self.damage_error(name, "is not text"))
     }
 
     /// Replaces a small file atomically.
@@ -62,10 +63,17 @@ impl DataDir {
     }
 
     pub(crate) fn invalid_line_error(&self, name: &str, line: &str) -> io::Error {
+        match line.trim() {
+            "" => self.damage_error(name, "is empty, or has an empty line"),
+            line => self.damage_error(name, &format!("contains an invalid line: `{line}`")),
+        }
+    }
+
+    fn damage_error(&self, name: &str, problem: &str) -> io::Error {
         let message = format!(
-            "{} contains an invalid line: `{}`",
-            self.folder.path(name).display(),
-            line.trim()
+            "{} {problem}. If you cannot repair the file, replace this server: start one with a \
+             new ID, an empty data directory and `--cluster-replace`",
+            self.folder.path(name).display()
         );
         io::Error::new(ErrorKind::InvalidData, message)
     }

@@ -26,9 +26,12 @@ impl MemberFile {
         self.dir.folder.path(&self.name)
     }
 
-    /// Whether the file exists, and names this server's cluster.
+    /// Whether the file exists, and names no other cluster. A damaged file is still evidence.
     pub(crate) fn exists(&self) -> bool {
-        matches!(self.dir.read(&self.name), Ok(Some(text)) if text == self.text)
+        match self.dir.read(&self.name) {
+            Ok(text) => text.is_some_and(|text| text.is_empty() || text == self.text),
+            Err(_) => self.path().exists(),
+        }
     }
 
     /// Creates the file if possible. A server needs write access only to its data directory.

@@ -48,7 +48,7 @@ impl Meter {
         }
     }
 
-    /// Records how long an entry took to execute, and the commit latency of the writes that it
+    /// Records how long an entry took to execute, and the commit latency of the write that it
     /// completes.
     pub(crate) fn record_execution(&self, index: Index, kind: Kind, started_at: Instant) {
         let now = Instant::now();
@@ -58,7 +58,10 @@ impl Meter {
             && last <= index
         {
             pending.pop_front();
-            self.metrics.record_commit(now - written_at);
+            // An earlier write has ended with one of Raft's own entries, perhaps long ago.
+            if last == index {
+                self.metrics.record_commit(now - written_at);
+            }
         }
     }
 }
