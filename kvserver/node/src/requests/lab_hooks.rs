@@ -6,6 +6,7 @@
 
 use crate::storage::disk_machine::{DiskMachine, NextSnapshot, execute_lab_request};
 use crate::storage::meter::Meter;
+use kv_cluster::protocol::NodeError;
 use kv_http::metrics::Kind;
 use kvclient::protocol::{KvCall, KvOutcome, Request};
 use kvserver::{Machine, MachineHooks};
@@ -37,11 +38,11 @@ impl MachineHooks for NodeHooks {
     }
 }
 
-/// The error for an append that was replaced because the value would have become too long.
-pub(crate) const VALUE_TOO_LONG_MESSAGE: &str =
-    "the value would exceed the limit of 1 MiB; append to another key";
-
-/// Whether an append was refused because the value would have become too long.
-pub(crate) fn is_too_long(call: &KvCall, outcome: &KvOutcome) -> bool {
-    matches!((call, outcome), (KvCall::Append { .. }, KvOutcome::Swapped { swapped: false }))
+/// Fails if an append was refused because the value would have become too long.
+pub(crate) fn check_append(call: &KvCall, outcome: &KvOutcome) -> Result<(), NodeError> {
+    if let (KvCall::Append { .. }, KvOutcome::Swapped { swapped: false }) = (call, outcome) {
+        let message = "the value would exceed the limit of 1 MiB; append to another key";
+        return Err(NodeError::TooLarge(message.to_owned()));
+    }
+    Ok(())
 }

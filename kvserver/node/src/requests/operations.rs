@@ -9,7 +9,7 @@
 //! increase even if the ID changes owner, so no operation is mistaken for a retry of another.
 
 use crate::requests::engine::{Backend, Engine};
-use crate::requests::lab_hooks::{VALUE_TOO_LONG_MESSAGE, is_too_long};
+use crate::requests::lab_hooks::check_append;
 use crate::requests::store_server::{StoreServer, to_client_error};
 use kv_cluster::protocol::{ClientIdLease, NodeError, OperationResult};
 use kv_store::auth::Caller;
@@ -135,20 +135,19 @@ pub(crate) async fn operate(
     caller: &Caller,
     call: KvCall,
 ) -> Result<OperationResult, NodeError> {
+    // The checks take a whole request. Its operation ID is a placeholder.
+    let mut request = Request { op: Op { client_id: 0, op_id: 0 }, call };
+    request.check_size().map_err(|error| NodeError::TooLarge(error.to_string()))?;
     let lab = match &engine.backend {
-        Backend::Store(store) => return operate_store(engine, store, caller, call).await,
+        Backend::Store(store) => return operate_store(engine, store, caller, request).await,
         Backend::Lab(lab) => lab,
     };
 
     // Give the operation the next number of one of this server's IDs.
-    let is_write = !call.is_get();
+    let is_write = !request.call.is_get();
     let ClientIdLease { client_id, last_op } = client_ids.take_local_id();
     let op = Op { client_id, op_id: last_op + 1 };
-    let request = Request { op, call };
-    if let Err(error) = request.check_size() {
-        client_ids.release_local_id(client_id, last_op);
-        return Err(NodeError::TooLarge(error.to_string()));
-    }
+    request.op = op;
 
     // Execute the operation. If its outcome is unknown, it may still be in progress, so its ID is
     // not reused.
@@ -160,9 +159,7 @@ pub(crate) async fn operate(
     }
 
     let outcome = result?;
-    if is_too_long(&request.call, &outcome) {
-        return Err(NodeError::TooLarge(VALUE_TOO_LONG_MESSAGE.to_owned()));
-    }
+    check_append(&request.call, &outcome)?;
 
     let index = match local_execution {
         Some(execution) => {
@@ -182,12 +179,8 @@ async fn operate_store(
     engine: &Engine,
     store: &StoreServer,
     caller: &Caller,
-    call: KvCall,
+    request: Request,
 ) -> Result<OperationResult, NodeError> {
-    // The checks take a whole request. Its operation ID is a placeholder.
-    let request = Request { op: Op { client_id: 0, op_id: 0 }, call };
-    request.check_size().map_err(|error| NodeError::TooLarge(error.to_string()))?;
-
     if engine.lacks_space(&request) {
         return Err(store.rejection_error());
     }
@@ -196,9 +189,7 @@ async fn operate_store(
     };
     let outcome = result.map_err(to_client_error)?;
 
-    if is_too_long(&request.call, &outcome) {
-        return Err(NodeError::TooLarge(VALUE_TOO_LONG_MESSAGE.to_owned()));
-    }
+    check_append(&request.call, &outcome)?;
     Ok(OperationResult { outcome, index: engine.applied_index() })
 }
 

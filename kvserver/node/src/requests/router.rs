@@ -73,12 +73,8 @@ impl Router {
     /// Returns the store once it has executed everything that was committed before this call.
     pub(crate) async fn caught_up_store(&self) -> Result<&StoreServer, NodeError> {
         let store = self.store()?;
-        store
-            .replica
-            .catch_up(self.deadline())
-            .await
-            .map(|()| store)
-            .map_err(|_| NodeError::NoLeader)
+        store.replica.catch_up(self.deadline()).await.map_err(|_| NodeError::NoLeader)?;
+        Ok(store)
     }
 
     /// Returns the milliseconds since a server was last heard from.

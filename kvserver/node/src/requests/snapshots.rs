@@ -118,7 +118,7 @@ impl Snapshotter {
             } else if pending_snapshot.is_none() && (is_urgent || self.is_due()) {
                 // Write a snapshot. It stays pending while followers may need the earlier entries.
                 self.trim(last_unneeded);
-                match self.take_snapshot_with_log_limit().await {
+                match self.take_snapshot().await {
                     Ok(None) => {
                         requested.send_replace(false);
                     }
@@ -158,11 +158,24 @@ impl Snapshotter {
     }
 
     /// Writes a snapshot file, and makes writes wait if the log grows too much meanwhile.
-    async fn take_snapshot_with_log_limit(&self) -> io::Result<Option<Descriptor>> {
+    /// Returns `None` if the last snapshot already covers everything.
+    async fn take_snapshot(&self) -> io::Result<Option<Descriptor>> {
+        let started_at = Instant::now();
         let max_log_bytes = &self.engine.capacity.max_log_bytes;
         max_log_bytes.set(Some(self.engine.wal.live_bytes() + self.max_backlog_bytes()));
-        let snapshot = self.take_snapshot().await;
+        let snapshot = if let Backend::Store(store) = &self.engine.backend
+            && store.replica.with_machine(|machine| !matches!(machine.epoch, Epoch::Lab(_)))
+        {
+            self.take_store_snapshot(store).await
+        } else {
+            self.take_lab_snapshot().await
+        };
         max_log_bytes.set(None);
+
+        if let Ok(Some(Descriptor { index, length, .. })) = snapshot {
+            self.engine.meter.metrics.record_snapshot(started_at.elapsed());
+            tracing::info!(index, bytes = length, took = ?started_at.elapsed(), "took a snapshot");
+        }
         snapshot
     }
 
@@ -277,7 +290,6 @@ impl Snapshotter {
 
     /// Writes a snapshot file while the store continues to execute commands.
     async fn take_store_snapshot(&self, store: &StoreServer) -> io::Result<Option<Descriptor>> {
-        let started_at = Instant::now();
         let raft = store.replica.raft();
 
         let (mut parts, applied) =
@@ -299,27 +311,11 @@ impl Snapshotter {
         while let Some(part) = store.replica.with_machine(|machine| parts.next(&machine.inner))? {
             file = run_blocking(move || part.write(&mut file).map(|()| file)).await??;
         }
-        let descriptor = run_blocking(move || file.finish(index, term)).await??;
-
-        self.engine.meter.metrics.record_snapshot(started_at.elapsed());
-        let Descriptor { index, length, .. } = descriptor;
-        tracing::info!(index, bytes = length, took = ?started_at.elapsed(), "took a snapshot");
-        Ok(Some(descriptor))
-    }
-
-    /// Writes a snapshot file. Returns `None` if the last snapshot already covers everything.
-    async fn take_snapshot(&self) -> io::Result<Option<Descriptor>> {
-        if let Backend::Store(store) = &self.engine.backend
-            && store.replica.with_machine(|machine| !matches!(machine.epoch, Epoch::Lab(_)))
-        {
-            return self.take_store_snapshot(store).await;
-        }
-        self.take_lab_snapshot().await
+        run_blocking(move || file.finish(index, term)).await?.map(Some)
     }
 
     /// Rebuilds the machine from the data on disk on another thread, and writes it to a file.
     async fn take_lab_snapshot(&self) -> io::Result<Option<Descriptor>> {
-        let started_at = Instant::now();
         // All committed entries have been executed, and a leader's internal entries change nothing.
         let commit_index = self.engine.raft().state().commit_index;
         let disk = self.engine.wal.reader();
@@ -354,10 +350,7 @@ impl Snapshotter {
         });
 
         let Some((descriptor, digest)) = write.await?? else { return Ok(None) };
-        let Descriptor { index, length, .. } = descriptor;
-        recorder.record(Event::StateSaved { index, digest }, None, None);
-        self.engine.meter.metrics.record_snapshot(started_at.elapsed());
-        tracing::info!(index, bytes = length, took = ?started_at.elapsed(), "took a snapshot");
+        recorder.record(Event::StateSaved { index: descriptor.index, digest }, None, None);
         Ok(Some(descriptor))
     }
 }

@@ -15,13 +15,14 @@ const MAX_PAGE_BYTES: usize = 1 << 20;
 /// The maximum number of pairs in one page, which need memory even if they are tiny.
 const MAX_PAGE_PAIRS: u32 = 16_384;
 
+type PairIter<'a> = Box<dyn Iterator<Item = Pair> + 'a>;
+
 /// Read access to the data of either service.
 pub(crate) trait DataView {
     /// Returns the value of a key as text; empty if the key does not exist.
     fn value(&self, key: &str) -> String;
-    /// Passes the pairs with this prefix after key `after` to `visit`, in key order, until `visit`
-    /// returns false.
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, visit: &mut dyn FnMut(Pair) -> bool);
+    /// Returns the pairs with this prefix after key `after`, in key order.
+    fn scan<'a>(&'a self, prefix: &'a [u8], after: Option<&[u8]>) -> PairIter<'a>;
     /// Returns the number of keys.
     fn count(&self) -> u64;
     /// Returns the revision of the last write; 0 for a service without revisions.
@@ -36,7 +37,9 @@ impl DataView for () {
         String::new()
     }
 
-    fn scan(&self, _: &[u8], _: Option<&[u8]>, _: &mut dyn FnMut(Pair) -> bool) {}
+    fn scan<'a>(&'a self, _: &'a [u8], _: Option<&[u8]>) -> PairIter<'a> {
+        Box::new(std::iter::empty())
+    }
 
     fn count(&self) -> u64 {
         0
@@ -48,12 +51,12 @@ impl DataView for Machine {
         self.keys().get(key).cloned().unwrap_or_default()
     }
 
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, visit: &mut dyn FnMut(Pair) -> bool) {
+    fn scan<'a>(&'a self, prefix: &'a [u8], after: Option<&[u8]>) -> PairIter<'a> {
         // All keys of this service are valid UTF-8.
         let (Ok(prefix), Ok(after)) =
             (std::str::from_utf8(prefix), after.map(std::str::from_utf8).transpose())
         else {
-            return;
+            return Box::new(std::iter::empty());
         };
 
         let from = match after {
@@ -61,11 +64,10 @@ impl DataView for Machine {
             _ => Bound::Included(prefix),
         };
         let pairs = self.keys().range::<str, _>((from, Bound::Unbounded));
-        for (key, value) in pairs.take_while(|(key, _)| key.starts_with(prefix)) {
-            if !visit(Pair { key: key.into(), value: value.into(), ..Pair::default() }) {
-                return;
-            }
-        }
+        let pairs = pairs
+            .take_while(move |(key, _)| key.starts_with(prefix))
+            .map(|(key, value)| Pair { key: key.into(), value: value.into(), ..Pair::default() });
+        Box::new(pairs)
     }
 
     fn count(&self) -> u64 {
@@ -78,12 +80,8 @@ impl DataView for StoreMachine {
         self.text(key)
     }
 
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, visit: &mut dyn FnMut(Pair) -> bool) {
-        for pair in self.store.scan(&keys_after(prefix, after)) {
-            if !visit(pair) {
-                return;
-            }
-        }
+    fn scan<'a>(&'a self, prefix: &'a [u8], after: Option<&[u8]>) -> PairIter<'a> {
+        Box::new(self.store.scan(&keys_after(prefix, after)))
     }
 
     fn count(&self) -> u64 {
@@ -112,55 +110,28 @@ pub(crate) fn pairs_at(
     revision: Revision,
     read_info: ReadInfo,
 ) -> Result<Pairs, CommandError> {
-    let mut rest = store.scan_at(&keys_after(prefix, after), revision)?;
-    let mut bytes = 0;
+    let rest = store.scan_at(&keys_after(prefix, after), revision)?;
+    Ok(take_page(rest, MAX_PAGE_PAIRS, revision, read_info))
+}
+
+/// Returns the first of these pairs: at most `limit`, totalling about one page.
+fn take_page(
+    rest: impl Iterator<Item = Pair>,
+    limit: u32,
+    revision: Revision,
+    read_info: ReadInfo,
+) -> Pairs {
+    let mut rest = rest.fuse();
     let mut pairs = Vec::new();
-    while bytes < MAX_PAGE_BYTES
+    let mut bytes = 0;
+    while pairs.len() < limit.min(MAX_PAGE_PAIRS) as usize
+        && bytes < MAX_PAGE_BYTES
         && let Some(pair) = rest.next()
     {
-        bytes += size_of::<Pair>() + pair.key.len() + pair.value.len();
-        pairs.push(pair);
-    }
-    Ok(Pairs {
-        pairs,
-        more: bytes >= MAX_PAGE_BYTES && rest.next().is_some(),
-        revision,
-        how: read_info,
-    })
-}
-
-/// The pairs of one page.
-struct PagePairs {
-    pairs: Vec<Pair>,
-    /// Whether further pairs follow.
-    more: bool,
-}
-
-/// Returns the next pairs that satisfy `is_visible`: at most `limit` pairs, totalling about one
-/// page.
-fn take_page(
-    machine: &dyn DataView,
-    prefix: &[u8],
-    after: Option<&[u8]>,
-    limit: u32,
-    is_visible: impl Fn(&Pair) -> bool,
-) -> PagePairs {
-    let mut pairs = Vec::new();
-    let mut bytes = 0;
-    let mut more = false;
-    machine.scan(prefix, after, &mut |pair| {
-        if !is_visible(&pair) {
-            return true;
-        }
-        if pairs.len() >= limit.min(MAX_PAGE_PAIRS) as usize || bytes >= MAX_PAGE_BYTES {
-            more = true;
-            return false;
-        }
         bytes += pair.key.len() + pair.value.len();
         pairs.push(pair);
-        true
-    });
-    PagePairs { pairs, more }
+    }
+    Pairs { pairs, more: rest.next().is_some(), revision, how: read_info }
 }
 
 /// Returns the next pairs with this prefix after key `after`.
@@ -171,8 +142,7 @@ pub(crate) fn pairs(
     limit: u32,
     read_info: ReadInfo,
 ) -> Pairs {
-    let PagePairs { pairs, more } = take_page(machine, prefix, after, limit, |_| true);
-    Pairs { pairs, more, revision: machine.revision(), how: read_info }
+    take_page(machine.scan(prefix, after), limit, machine.revision(), read_info)
 }
 
 /// Like [`pairs`], but for clients that do not use revisions. Omits pairs that are not text,
@@ -185,14 +155,9 @@ pub(crate) fn page(
     limit: u32,
     read_info: ReadInfo,
 ) -> Page {
-    let after = after.map(str::as_bytes);
-    let PagePairs { pairs, more } = take_page(machine, prefix.as_bytes(), after, limit, |pair| {
-        pair.text().is_some_and(|(_, value)| !value.is_empty())
-    });
+    let rest = machine.scan(prefix.as_bytes(), after.map(str::as_bytes));
+    let visible = rest.filter(|pair| pair.text().is_some_and(|(_, value)| !value.is_empty()));
+    let Pairs { pairs, more, how, .. } = take_page(visible, limit, machine.revision(), read_info);
     let texts = pairs.iter().filter_map(Pair::text);
-    Page {
-        keys: texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
-        more,
-        how: read_info,
-    }
+    Page { keys: texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(), more, how }
 }
