@@ -84,7 +84,8 @@ impl Machine for NodeMachine {
         log.machine.meter.metrics.restores.inc();
         if !log.machine.next_snapshot.is_loaded() {
             // Drop the current store before loading the snapshot, because both do not fit.
-            log.machine.inner = StoreMachine::default();
+            log.machine.inner.replace_with(StoreMachine::default());
+            log.machine.inner.replaced_store = None;
         }
         let restored = match log.machine.next_snapshot.take(snap) {
             Some(DiskMachine::Store(restored)) => restored,

@@ -14,7 +14,7 @@ use kv_store::{Answer, Footprint, Operation, Pair, Revision, Scan, Store};
 /// Returns the message for a watch that has reached a revision with too many events.
 pub(crate) fn too_many_events(revision: Revision) -> String {
     format!(
-        "cannot send the events of revision {revision}: they exceed this server's size limit for \
+        "cannot send the events of revision {revision}: they exceed this server's memory limit for \
          a response. Read the keys again, and watch from revision {}",
         revision + 1
     )
