@@ -6,7 +6,7 @@
 //! store](crate::membership::migration).
 
 use crate::requests::capacity::Capacity;
-use crate::requests::store_server::StoreServer;
+use crate::requests::store_server::{StoreServer, not_applied};
 use crate::storage::data_view::DataView;
 use crate::storage::meter::Meter;
 use kv_store::auth::Caller;
@@ -93,7 +93,7 @@ impl Engine {
         reason: Refusal,
     ) -> Response {
         match &self.backend {
-            Backend::Store(server) => server.refuse(request, forwarded_by, reason),
+            Backend::Store(server) => server.reject(request, forwarded_by, not_applied(reason)),
             Backend::Lab(server) => server.refuse(request, forwarded_by, reason),
         }
     }
@@ -101,7 +101,7 @@ impl Engine {
     /// Records the response to a request that its caller is not allowed to make.
     pub(crate) fn deny(&self, request: &Request, response: Response) -> Response {
         match &self.backend {
-            Backend::Store(server) => server.deny(request, response),
+            Backend::Store(server) => server.reject(request, None, response),
             // The lab service has no users.
             Backend::Lab(_) => response,
         }

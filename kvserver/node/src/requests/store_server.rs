@@ -104,7 +104,7 @@ pub(crate) fn value_outcome(pair: Option<&Pair>) -> KvOutcome {
 }
 
 /// Returns the response for a request that was not applied.
-fn not_applied(reason: Refusal) -> Response {
+pub(super) fn not_applied(reason: Refusal) -> Response {
     Response::Refused { why: reason, taken: false }
 }
 
@@ -302,20 +302,14 @@ impl StoreServer {
         Arrival { op, is_get }
     }
 
-    /// Refuses a request without processing it.
-    pub(crate) fn refuse(
+    /// Responds to a request without processing it, and records that.
+    pub(crate) fn reject(
         &self,
         request: &Request,
         forwarded_by: Option<Server>,
-        reason: Refusal,
+        response: Response,
     ) -> Response {
         let arrival = self.record_arrival(request, forwarded_by);
-        self.record_response(arrival, not_applied(reason))
-    }
-
-    /// Records the response to a request that its caller is not allowed to make.
-    pub(crate) fn deny(&self, request: &Request, response: Response) -> Response {
-        let arrival = self.record_arrival(request, None);
         self.record_response(arrival, response)
     }
 
