@@ -26,9 +26,12 @@ impl MemberFile {
         self.dir.folder.path(&self.name)
     }
 
-    /// Whether the file exists, and names this server's cluster.
+    /// Whether the file exists, and names no other cluster. A damaged file is still evidence.
     pub(crate) fn exists(&self) -> bool {
-        matches!(self.dir.read(&self.name), Ok(Some(text)) if text == self.text)
+        match self.dir.read(&self.name) {
+            Ok(text) => text.is_some_and(|text| text.is_empty() || text == self.text),
+            Err(_) => self.path().exists(),
+        }
     }
 
     /// Creates the file if possible. A server needs write access only to its data directory.
@@ -42,5 +45,19 @@ impl MemberFile {
                 self.path().display()
             );
         }
+    }
+}
+
+#[test]
+fn only_the_name_of_another_cluster_disproves_a_file() {
+    let folder = tempfile::tempdir().expect("the directory can be created");
+    let mut settings = Settings::new("kv", raft::core::Server(1), [].into(), PathBuf::new());
+    settings.member_file_folders.push(folder.path().to_owned());
+    let file = &MemberFile::all(&settings)[0];
+    assert!(!file.exists());
+    for (bytes, counts) in [(&b"kv\n"[..], true), (b"", true), (b"\xff", true), (b"other\n", false)]
+    {
+        std::fs::write(file.path(), bytes).expect("the file can be written");
+        assert_eq!(file.exists(), counts, "{bytes:?}");
     }
 }
