@@ -8,6 +8,7 @@ use axum::http::Uri;
 use kv_cluster::protocol::Consistency;
 use kv_store::Bytes;
 use percent_encoding::percent_decode_str;
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
 /// The number of pairs in a list, unless the request sets a limit.
@@ -37,17 +38,14 @@ impl Query {
     /// Parses the parameters, rejecting any that are not in `allowed`.
     pub(crate) fn parse(uri: &Uri, allowed: &[&str]) -> Result<Query, ApiError> {
         let mut query = Query::default();
-        let mut key_or_prefix = None;
+        let mut seen = BTreeMap::new();
         for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             if !allowed.contains(&name) {
                 return Err(unknown_parameter_error(name, allowed));
             }
-            if matches!(name, "key" | "prefix") {
-                if key_or_prefix.is_some_and(|earlier| earlier != name) {
-                    return Err(ApiError::bad_request("expected either `key` or `prefix`"));
-                }
-                key_or_prefix = Some(name);
+            if seen.insert(name, value).is_some_and(|earlier| earlier != value) {
+                return Err(ApiError::bad_request(format!("expected only one `{name}`")));
             }
 
             let bytes = decode(&value.replace('+', " "));
@@ -58,11 +56,17 @@ impl Query {
                 "verbose" => query.verbose = parse_flag(name, &value)?,
                 "prefix" => query.prefix = bytes,
                 "after" => query.after = Some(bytes),
+                "key" if bytes.is_empty() => {
+                    return Err(ApiError::invalid("the key must not be empty"));
+                }
                 "key" => query.key = Some(bytes),
                 "revision" => query.revision = Some(parse_positive(name, &value)?),
                 "limit" => query.limit = Some(parse_positive(name, &value)?),
                 _ => {}
             }
+        }
+        if seen.contains_key("key") && seen.contains_key("prefix") {
+            return Err(ApiError::bad_request("expected either `key` or `prefix`"));
         }
         Ok(query)
     }

@@ -5,12 +5,12 @@
 //!   `connections`.
 //! - A connection is closed if a request header takes too long to arrive, or if the connection
 //!   stays idle for the same length of time.
-//! - [`HttpServer::stop`] waits for in-flight requests, up to a timeout.
+//! - [`HttpServer::stop`] waits for in-flight requests, up to a timeout, but not for watches.
 
 use crate::connections::{Connections, Slot};
 use crate::guard::{Guard, Hosts};
 use crate::listen::{ListenAddress, Listener};
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, RequestKind};
 use crate::{
     App, Checks, Node, Sessions, batching, classify, conditions, health, health_router, router,
 };
@@ -19,6 +19,7 @@ use axum::body::Body;
 use axum::http::HeaderValue;
 use axum::http::header::CONNECTION;
 use axum::response::{IntoResponse, Response};
+use futures::{StreamExt, stream};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -36,7 +37,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Semaphore, watch};
 use tracing::Instrument;
 
 /// The server behind the HTTP API, and additional information about the cluster.
@@ -141,8 +142,9 @@ pub struct HttpServer {
     limits: Limits,
     /// The current routes.
     routes: Routes,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    /// Dropping it stops the server.
+    stop: watch::Sender<()>,
+    thread: JoinHandle<()>,
 }
 
 impl HttpServer {
@@ -177,7 +179,7 @@ impl HttpServer {
             Listener::new(socket, options.listen_address.clone())?
         };
 
-        let (stop, stopped) = oneshot::channel();
+        let (stop, stopped) = watch::channel(());
         let startup = health::startup_router();
         let routes = Arc::new(RwLock::new(Routers {
             checked: startup.clone(),
@@ -191,14 +193,7 @@ impl HttpServer {
         let thread = std::thread::Builder::new()
             .name("http".to_owned())
             .spawn(move || runtime.block_on(serve(listener, options, current_routes, stopped)))?;
-        Ok(HttpServer {
-            address,
-            only_health,
-            limits,
-            routes,
-            stop: Some(stop),
-            thread: Some(thread),
-        })
+        Ok(HttpServer { address, only_health, limits, routes, stop, thread })
     }
 
     /// Forwards requests to this backend from now on.
@@ -227,12 +222,10 @@ impl HttpServer {
     }
 
     /// Stops accepting requests and waits up to a few seconds for those in flight.
-    pub fn stop(mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take() {
-            // A panic in the thread has already been printed.
-            let _ = thread.join();
-        }
+    pub fn stop(self) {
+        drop(self.stop);
+        // A panic in the thread has already been printed.
+        let _ = self.thread.join();
     }
 }
 
@@ -241,12 +234,12 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before accepting connections again after hitting the open file limit.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Accepts connections, and serves each in a task, until `stopped` completes.
+/// Accepts connections, and serves each in a task, until `stopped` is closed.
 async fn serve(
     mut listener: Listener,
     options: ServerOptions,
     routes: Routes,
-    mut stopped: oneshot::Receiver<()>,
+    mut stopped: watch::Receiver<()>,
 ) {
     let ServerOptions { tls, limits, hosts, only_health, .. } = options;
     let connections = Connections::new(limits.connections, limits.reserved_connections);
@@ -255,12 +248,16 @@ async fn serve(
     let hosts = Arc::new(Hosts::new(&hosts));
 
     loop {
+        let accept = async {
+            let (stream, local_address) = listener.accept().await?;
+            io::Result::Ok((stream, local_address, connections.admit().await))
+        };
         let accepted = tokio::select! {
             biased;
-            _ = &mut stopped => break,
-            accepted = accept(&mut listener, &connections) => accepted,
+            _ = stopped.changed() => break,
+            accepted = accept => accepted,
         };
-        let Accepted { stream, local_address, slot } = match accepted {
+        let (stream, local_address, slot) = match accepted {
             Ok(accepted) => accepted,
             // The process has probably reached its open file limit, so free a descriptor.
             Err(error) => {
@@ -281,6 +278,7 @@ async fn serve(
             slot: Arc::new(slot),
             routes: routes.clone(),
             guard: Guard::for_socket(local_address, hosts.clone(), only_health),
+            stopped: stopped.clone(),
             header_timeout: limits.header,
         };
         tokio::spawn(serve_until_evicted(stream, tls.clone(), context, graceful.watcher()));
@@ -289,20 +287,6 @@ async fn serve(
     // Refuse new connections, and give the requests in flight time to finish.
     drop(listener);
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, graceful.shutdown()).await;
-}
-
-/// A new connection that has been admitted.
-struct Accepted {
-    stream: TcpStream,
-    local_address: SocketAddr,
-    slot: Slot,
-}
-
-/// Waits for a connection, and then for a slot for it.
-async fn accept(listener: &mut Listener, connections: &Arc<Connections>) -> io::Result<Accepted> {
-    let (stream, local_address) = listener.accept().await?;
-    let slot = connections.admit().await;
-    Ok(Accepted { stream, local_address, slot })
 }
 
 /// Serves a connection until it ends or its slot is needed for another one.
@@ -352,6 +336,7 @@ struct ConnectionContext {
     routes: Routes,
     client: Client,
     guard: Guard,
+    stopped: watch::Receiver<()>,
     header_timeout: Duration,
 }
 
@@ -383,7 +368,17 @@ impl ConnectionContext {
         if let Some(ticket) = ticket {
             classify::finish(ticket, &response);
         }
+        if kind == Some(RequestKind::Watch) && response.status().is_success() {
+            return response.map(|events| self.abort_at_stop(events));
+        }
         response
+    }
+
+    /// Breaks off an endless body when the server stops, so that it does not delay the shutdown.
+    fn abort_at_stop(&self, body: Body) -> Body {
+        let mut stopped = self.stopped.clone();
+        let chunks = body.into_data_stream().take_until(async move { stopped.changed().await });
+        Body::from_stream(chunks.chain(stream::iter([Err(axum::Error::new("server stopped"))])))
     }
 
     async fn respond(&self, mut routes: Router, mut request: hyper::Request<Body>) -> Response {

@@ -2,22 +2,24 @@
 
 use crate::App;
 use crate::answer::{ApiError, json};
-use crate::body::collect;
+use crate::body::collect_for_write;
+use crate::conditions::require_empty_body;
 use crate::large;
 use crate::query::Query;
-use crate::store::{execute, find};
-use axum::extract::{Path, Request};
+use crate::store::{PathResult, execute, find, parse_path, parse_seconds};
+use crate::update::read_pair;
+use axum::body::Body;
+use axum::extract::Request;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use kv_cluster::protocol::Consistency;
 use kv_cluster::services;
-use kv_store::{Answer, Command, Done, Keys, LeaseId, Pair, Read};
+use kv_store::{Command, Done, LeaseId, Read};
 use labrpc::context;
-use serde::Deserialize;
 use serde_json::{Value, json as object};
 
 /// The default time until a registration expires.
-const DEFAULT_TTL_SECONDS: u32 = 30;
+const DEFAULT_TTL_SECONDS: i64 = 30;
 
 fn service_json(name: &str, address: &str) -> Value {
     object!({ "name": name, "address": address })
@@ -27,67 +29,56 @@ fn not_registered_error(name: &str, address: &str) -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, services::not_registered_message(name, address))
 }
 
-fn into_pairs(answer: Answer) -> Vec<Pair> {
-    let Done::Read(read_result) = answer.done else { unreachable!("a read returns pairs") };
-    read_result.pairs
+/// The name of a service, and one of its addresses.
+type AddressPath = PathResult<(String, String)>;
+
+fn parse_address(path: AddressPath, uri: &Uri) -> Result<(String, String), ApiError> {
+    let (name, address) = parse_path(path, uri)?;
+    Ok((services::validate_name(&name).map_err(ApiError::invalid)?, address))
 }
 
 /// Returns the lease attached to a registered address.
 async fn find_lease(app: &App, name: &str, address: &str) -> Result<LeaseId, ApiError> {
-    let key = Keys::One(services::key(name, address).as_str().into());
-    let pairs = into_pairs(find(app, Read::of(key), Consistency::Strong).await?);
-    pairs.first().map(|pair| pair.lease).ok_or_else(|| not_registered_error(name, address))
+    let pair = read_pair(app, &services::key(name, address).as_str().into()).await?;
+    pair.map(|pair| pair.lease).ok_or_else(|| not_registered_error(name, address))
 }
 
-async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, ApiError> {
-    Query::parse(uri, &[])?;
+async fn list(app: &App, name: Option<&str>) -> Result<Response, ApiError> {
     let read = || find(app, Read::of(services::keys(name)), Consistency::Strong);
     let (answer, reservation) = app.result_memory.read(read, kv_store::Answer::pair_bytes).await?;
 
     let before = format!(r#"{{"revision":{},"services":["#, answer.revision);
-    let entries = into_pairs(answer).into_iter().filter_map(|pair| services::parse_key(&pair.key));
+    let Done::Read(result) = answer.done else { unreachable!("a read returns pairs") };
+    let entries = result.pairs.into_iter().filter_map(|pair| services::parse_key(&pair.key));
     let entries = entries.map(|(name, address)| large::to_json(&service_json(&name, &address)));
     Ok(reservation.into_json_response(large::list(before, entries, "]}\n")))
 }
 
 pub(crate) async fn list_all(app: App, uri: Uri) -> Result<Response, ApiError> {
-    list(&app, &uri, None).await
+    Query::parse(&uri, &[])?;
+    list(&app, None).await
 }
 
 pub(crate) async fn list_one(
     app: App,
-    Path(name): Path<String>,
+    name: PathResult<String>,
     uri: Uri,
 ) -> Result<Response, ApiError> {
-    list(&app, &uri, Some(&services::validate_name(&name).map_err(ApiError::invalid)?)).await
+    let name = parse_path(name, &uri)?;
+    list(&app, Some(&services::validate_name(&name).map_err(ApiError::invalid)?)).await
 }
 
 pub(crate) async fn register(
     app: App,
-    Path((name, address)): Path<(String, String)>,
+    path: AddressPath,
     request: Request,
 ) -> Result<Response, ApiError> {
-    #[derive(Deserialize)]
-    #[serde(deny_unknown_fields)]
-    struct RegisterRequest {
-        seconds: u32,
-    }
-
-    let (parts, body) = request.into_parts();
-    Query::parse_for_write(&parts.uri)?;
-    let name = services::validate_name(&name).map_err(ApiError::invalid)?;
-    let body = collect(&app, &parts.headers, body).await?;
-    let seconds = if body.is_empty() {
-        DEFAULT_TTL_SECONDS
-    } else {
-        let RegisterRequest { seconds } = serde_json::from_slice(&body).map_err(|error| {
-            ApiError::bad_request(format!(r#"expected {{"seconds":30}}: {error}"#))
-        })?;
-        seconds.max(1)
-    };
+    let (name, address) = parse_address(path, request.uri())?;
+    let (_, body) = collect_for_write(&app, request).await?;
+    let seconds = if body.is_empty() { DEFAULT_TTL_SECONDS } else { parse_seconds(&body)? };
 
     let lease = rand::random_range(1..=LeaseId::MAX);
-    execute(&app, Command::Grant { lease, seconds: seconds.into() }).await?;
+    execute(&app, Command::Grant { lease, seconds }).await?;
     for command in services::register(&name, std::slice::from_ref(&address), lease) {
         execute(&app, command).await?;
     }
@@ -97,12 +88,8 @@ pub(crate) async fn register(
     Ok(json(StatusCode::OK, &response))
 }
 
-pub(crate) async fn renew(
-    app: App,
-    Path((name, address)): Path<(String, String)>,
-    uri: Uri,
-) -> Result<Response, ApiError> {
-    Query::parse_for_write(&uri)?;
+pub(crate) async fn renew(app: App, path: AddressPath, uri: Uri) -> Result<Response, ApiError> {
+    let (name, address) = parse_address(path, &uri)?;
     let lease = find_lease(&app, &name, &address).await?;
     let ttls = app.await_response(app.node.renew(context(), vec![lease])).await??;
     // A TTL of 0 means that the lease has ended since the lookup.
@@ -116,12 +103,8 @@ pub(crate) async fn renew(
 }
 
 /// Returns whether the service is registered at the address, and its remaining TTL.
-pub(crate) async fn health(
-    app: App,
-    Path((name, address)): Path<(String, String)>,
-    uri: Uri,
-) -> Result<Response, ApiError> {
-    Query::parse(&uri, &[])?;
+pub(crate) async fn health(app: App, path: AddressPath, uri: Uri) -> Result<Response, ApiError> {
+    let (name, address) = parse_address(path, &uri)?;
     let lease = find_lease(&app, &name, &address).await?;
     let ttl = app.await_response(app.node.remaining(context(), lease)).await??;
     let (seconds_left, seconds_granted) =
@@ -134,10 +117,12 @@ pub(crate) async fn health(
 
 pub(crate) async fn deregister(
     app: App,
-    Path((name, address)): Path<(String, String)>,
+    path: AddressPath,
     uri: Uri,
+    body: Body,
 ) -> Result<Response, ApiError> {
-    Query::parse_for_write(&uri)?;
+    let (name, address) = parse_address(path, &uri)?;
+    require_empty_body(&app, body).await?;
     let answer = execute(&app, services::deregister(&name, &address)).await?;
     match answer.done {
         Done::Delete(0, _) => Err(not_registered_error(&name, &address)),

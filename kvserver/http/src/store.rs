@@ -4,10 +4,13 @@
 use crate::App;
 use crate::answer::{ApiError, json};
 use crate::body::collect_for_write;
+use crate::conditions::require_empty_body;
 use crate::large::{Reservation, SMALL_RESULT_BYTES, Texts, list, to_json};
 use crate::metrics::RequestKind;
 use crate::query::{DEFAULT_LIMIT, Query};
 use axum::Extension;
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request};
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
@@ -169,24 +172,38 @@ pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
     Ok(reservation.into_json_response(answer_texts(answer)))
 }
 
-fn parse_lease(text: &str) -> Result<LeaseId, ApiError> {
-    json::parse_lease_id(text).map_err(ApiError::invalid)
+/// The variable parts of a path. axum's own response to invalid ones would not be JSON.
+pub(crate) type PathResult<T> = Result<Path<T>, PathRejection>;
+
+/// Returns the variable parts of a path that accepts no parameters.
+pub(crate) fn parse_path<T>(path: PathResult<T>, uri: &Uri) -> Result<T, ApiError> {
+    Query::parse(uri, &[])?;
+    path.map(|Path(parts)| parts).map_err(ApiError::invalid)
+}
+
+fn parse_lease(id: PathResult<String>, uri: &Uri) -> Result<LeaseId, ApiError> {
+    json::parse_lease_id(&parse_path(id, uri)?).map_err(ApiError::invalid)
 }
 
 fn lease_json(lease: LeaseId, seconds: i64) -> Value {
     object!({ "lease": json::format_lease_id(lease), "seconds": seconds })
 }
 
-pub(crate) async fn grant(app: App, request: Request) -> Result<Response, ApiError> {
+/// Parses a body that requests a TTL.
+pub(crate) fn parse_seconds(body: &[u8]) -> Result<i64, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct GrantRequest {
         seconds: u32,
     }
-    let (_, body) = collect_for_write(&app, request).await?;
-    let GrantRequest { seconds } = serde_json::from_slice(&body)
+    let GrantRequest { seconds } = serde_json::from_slice(body)
         .map_err(|error| ApiError::bad_request(format!(r#"expected {{"seconds":60}}: {error}"#)))?;
-    let seconds = i64::from(seconds.max(1));
+    Ok(seconds.max(1).into())
+}
+
+pub(crate) async fn grant(app: App, request: Request) -> Result<Response, ApiError> {
+    let (_, body) = collect_for_write(&app, request).await?;
+    let seconds = parse_seconds(&body)?;
     let lease = rand::random_range(1..=LeaseId::MAX);
     execute(&app, Command::Grant { lease, seconds }).await?;
     Ok(json(StatusCode::CREATED, &lease_json(lease, seconds)))
@@ -201,8 +218,12 @@ pub(crate) async fn leases(app: App, uri: Uri) -> Result<Response, ApiError> {
     Ok(reservation.into_json_response(list(r#"{"leases":["#.to_owned(), leases, "]}\n")))
 }
 
-pub(crate) async fn renew(app: App, Path(id): Path<String>) -> Result<Response, ApiError> {
-    let lease = parse_lease(&id)?;
+pub(crate) async fn renew(
+    app: App,
+    id: PathResult<String>,
+    uri: Uri,
+) -> Result<Response, ApiError> {
+    let lease = parse_lease(id, &uri)?;
     let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     match seconds.first() {
         Some(seconds) if *seconds > 0 => Ok(json(StatusCode::OK, &lease_json(lease, *seconds))),
@@ -210,8 +231,12 @@ pub(crate) async fn renew(app: App, Path(id): Path<String>) -> Result<Response, 
     }
 }
 
-pub(crate) async fn remaining(app: App, Path(id): Path<String>) -> Result<Response, ApiError> {
-    let lease = parse_lease(&id)?;
+pub(crate) async fn remaining(
+    app: App,
+    id: PathResult<String>,
+    uri: Uri,
+) -> Result<Response, ApiError> {
+    let lease = parse_lease(id, &uri)?;
     let ttl = app.await_response(app.node.remaining(context(), lease)).await??;
     let (seconds_left, seconds_granted) = ttl.ok_or(CommandError::NoLease)?;
     let mut response = lease_json(lease, seconds_granted);
@@ -219,8 +244,14 @@ pub(crate) async fn remaining(app: App, Path(id): Path<String>) -> Result<Respon
     Ok(json(StatusCode::OK, &response))
 }
 
-pub(crate) async fn revoke(app: App, Path(id): Path<String>) -> Result<Response, ApiError> {
-    let answer = execute(&app, Command::Revoke(parse_lease(&id)?)).await?;
+pub(crate) async fn revoke(
+    app: App,
+    id: PathResult<String>,
+    uri: Uri,
+    body: Body,
+) -> Result<Response, ApiError> {
+    require_empty_body(&app, body).await?;
+    let answer = execute(&app, Command::Revoke(parse_lease(id, &uri)?)).await?;
     Ok(json(StatusCode::OK, &json::answer(&answer)))
 }
 

@@ -18,7 +18,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use futures::StreamExt;
-use futures::future::try_join_all;
+use futures::future::join_all;
 use kv_cluster::protocol::{Consistency, NodeError, Pairs, TEXT_ONLY_MESSAGE};
 use kv_cluster::transfer::{Batch, BinaryBatch, Export, Format, SkippedKeys};
 use kv_store::{Command, Revision};
@@ -172,7 +172,7 @@ pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiEr
     let is_csv = parts
         .headers
         .get(CONTENT_TYPE)
-        .is_some_and(|kind| kind.as_bytes().starts_with(b"text/csv"));
+        .is_some_and(|kind| kind.as_bytes().to_ascii_lowercase().starts_with(b"text/csv"));
     let format = if is_csv { Format::Csv { delimiter: None } } else { Format::Json };
 
     let mut progress = ImportProgress::default();
@@ -180,7 +180,8 @@ pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiEr
         .await
         .map_err(|error| error.with_imported(progress.imported))?;
 
-    let ImportProgress { imported, index, left_out: SkippedKeys { count, keys } } = progress;
+    let index = app.await_response(app.node.status(context())).await?.applied_index;
+    let ImportProgress { imported, left_out: SkippedKeys { count, keys } } = progress;
     let left_out = if count > 0 { Some(count) } else { None };
     let summary = ImportResponse { success: true, imported, index, left_out, left_out_keys: keys };
     let mut response = json(StatusCode::OK, &summary);
@@ -192,8 +193,15 @@ pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiEr
 #[derive(Default)]
 struct ImportProgress {
     imported: u64,
-    index: u64,
     left_out: SkippedKeys,
+}
+
+impl ImportProgress {
+    /// Counts the writes that have succeeded, and returns the first error of the others.
+    fn count<T>(&mut self, results: Vec<Result<T, ApiError>>) -> Result<(), ApiError> {
+        self.imported += results.iter().flatten().count() as u64;
+        results.into_iter().try_for_each(|result| result.map(drop))
+    }
 }
 
 /// Parses entries on a blocking thread, and writes them from this task one batch at a time.
@@ -251,12 +259,7 @@ async fn write_batch(
     let writes = puts.into_iter().map(|put| async {
         app.await_response(app.node.operate(context(), put)).await?.map_err(ApiError::from)
     });
-    let results = try_join_all(writes).await?;
-    progress.imported += results.len() as u64;
-    if let Some(index) = results.iter().map(|result| result.index).max() {
-        progress.index = index;
-    }
-    Ok(())
+    progress.count(join_all(writes).await)
 }
 
 /// Sets keys to arbitrary bytes. If the cluster does not run the store, skips keys with an empty
@@ -284,9 +287,7 @@ async fn write_binary(
     let puts = binary
         .into_iter()
         .map(async |(key, value)| execute(app, Command::Do(put(key.into(), value.into()))).await);
-    progress.imported += try_join_all(puts).await?.len() as u64;
-    progress.index = app.await_response(app.node.status(context())).await?.applied_index;
-    Ok(())
+    progress.count(join_all(puts).await)
 }
 
 /// Feeds a body to the parser, chunk by chunk, until it ends or the parser stops.

@@ -44,7 +44,9 @@ pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<WriteO
 
     if runs_store(app).await? {
         let success = update_store(app, &key, &write).await?;
-        let index = app.await_response(app.node.status(context())).await?.applied_index;
+        // The write has been executed, so an error must not invite a retry.
+        let status = app.await_response(app.node.status(context())).await;
+        let index = status.map_err(|_| NodeError::Unknown)?.applied_index;
         return Ok(WriteOutcome { success, index });
     }
 
@@ -95,7 +97,7 @@ async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<bool, Api
 }
 
 /// Reads a key from the store.
-async fn read_pair(app: &App, key: &Bytes) -> Result<Option<Pair>, ApiError> {
+pub(crate) async fn read_pair(app: &App, key: &Bytes) -> Result<Option<Pair>, ApiError> {
     match find(app, Read::of(Keys::One(key.clone())), Consistency::Strong).await?.done {
         Done::Read(result) => Ok(result.pairs.into_iter().next()),
         _ => Err(ApiError::bad_request("unexpected response from the store")),

@@ -87,6 +87,7 @@ fn a_condition_is_never_ignored() {
         ("DELETE", "/kv/lock", "if-match: \"3\"", "", 400),
         ("DELETE", "/kv/lock", "if-none-match: *", "", 400),
         ("DELETE", "/cluster/leave/s2", "x: y", r#"{"if":"follower"}"#, 400),
+        ("PUT", "/kv/lock", "x: y", r#"{"value":"me","ifBase64":null}"#, 400),
         ("PUT", "/kv/lock?cas=0", "x: y", "me", 400),
         ("PUT", "/kv/lock", "if-match: *", "me", 400),
         ("PUT", "/kv/lock", "if-unmodified-since: Sat, 31 Jan 2026 00:00:00 GMT", "me", 400),
@@ -311,6 +312,17 @@ fn exports_can_be_imported_unchanged() {
     assert_eq!(keys_of(&other.get("/export").body), keys_of(&export));
     assert_eq!(keys_of(&export)["k24999"], "\u{1}new\"");
     assert_eq!(store.get("/export?prefix=k123").body.lines().count(), 1 + 111 + 1);
+}
+
+#[test]
+fn a_failed_import_counts_the_keys_of_its_last_batch() {
+    let store = Store::open();
+    for value in ["1", ""] {
+        let body = format!("key,value\na,{value}\nb,{value}\nforbidden,{value}\nz,1\n");
+        let response = store.send("POST", "/import", &[("content-type", "text/csv")], &body);
+        let expected = if value.is_empty() { 2 } else { 3 };
+        assert_eq!((response.status, &response.json()["imported"]), (403, &json!(expected)));
+    }
 }
 
 #[test]

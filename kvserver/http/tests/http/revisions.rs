@@ -2,7 +2,8 @@
 
 use crate::store::{Store, first_lines};
 use serde_json::json;
-use std::io::BufRead;
+use std::io::{BufRead, Write};
+use std::net::TcpStream;
 use std::time::Duration;
 use testkit::http::Request;
 
@@ -80,6 +81,43 @@ fn a_watch_passes_through_proxies() {
     store.send_form("POST", "/txn", r#"{"then":[{"put":{"key":"a","value":"1"}}]}"#);
     let event = lines.find(|line| !line.is_empty()).expect("the stream continues");
     assert!(event.contains(r#""key":"a""#), "{event}");
+}
+
+#[test]
+fn a_watch_ends_without_waiting_for_other_requests_when_the_server_stops() {
+    let store = Store::open();
+    let request = Request::new("GET", "/watch?key=a").timeout(Duration::from_secs(30));
+    let (_, events) = request.open(store.address()).expect("the server responds");
+    let mut upload = TcpStream::connect(store.address()).expect("the server is listening");
+    let head = "PUT /kv/b HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
+    upload.write_all(head.as_bytes()).expect("the connection is open");
+    upload.peek(&mut [0]).expect("the server asks for the body");
+
+    let stopping = std::thread::spawn(|| store.stop());
+    events.lines().map_while(Result::ok).for_each(drop);
+    upload.write_all(b"x").expect("the connection is still open");
+    let response = std::io::read_to_string(upload).expect("the server responds");
+    assert!(response.contains("200 OK"), "{response}");
+    stopping.join().expect("the server stops");
+}
+
+#[test]
+fn no_part_of_a_request_is_ignored() {
+    let store = Store::open();
+    for (method, path, body) in [
+        ("GET", "/pairs?key=a&key=b", ""),
+        ("GET", "/kv?prefix=a&prefix=b", ""),
+        ("GET", "/watch?key=", ""),
+        ("DELETE", "/leases/1", r#"{"if":"old"}"#),
+        ("DELETE", "/services/web/a", r#"{"if":"old"}"#),
+        ("POST", "/leases/1?seconds=60", ""),
+        ("DELETE", "/services/web%2Fa/b", ""),
+        ("GET", "/services/%FF", ""),
+        ("GET", "/leases/%FF", ""),
+    ] {
+        let response = store.send_form(method, path, body);
+        assert_eq!((response.status, &response.json()["success"]), (400, &json!(false)), "{path}");
+    }
 }
 
 #[test]

@@ -9,7 +9,8 @@ use kv_cluster::protocol::{
 use kv_cluster::protocol::{NodeError, NodeStatus, Pairs};
 use kv_http::{Backend, Forwarder, HttpServer, ServerOptions};
 use kv_node::replication::{Entry, EntryResult, StoreMachine};
-use kv_store::Keys;
+use kv_store::auth::AuthError;
+use kv_store::{Command, Keys, Operation};
 use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Server};
 use raftlab_types::Role;
 use serde_json::Value;
@@ -29,6 +30,14 @@ struct FakeNode {
 impl FakeNode {
     fn handle(&mut self, request: NodeRpcRequest) -> NodeRpcResponse {
         match request {
+            NodeRpcRequest::Operate { call } if call.key() == "forbidden" => {
+                NodeRpcResponse::Operate(Err(AuthError::PermissionDenied.into()))
+            }
+            NodeRpcRequest::Execute { command: Command::Do(Operation::Put(put)) }
+                if *put.key == *b"forbidden" =>
+            {
+                NodeRpcResponse::Execute(Err(AuthError::PermissionDenied.into()))
+            }
             NodeRpcRequest::Operate { call } => NodeRpcResponse::Operate(self.operate(call)),
             NodeRpcRequest::Pairs { prefix, after, limit, consistency } => {
                 let keys = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(&prefix) };
