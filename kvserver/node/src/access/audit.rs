@@ -61,6 +61,18 @@ pub(super) fn record<T>(
     }
 }
 
+/// Runs an administrative request, and records it even if the client hangs up.
+pub(super) async fn run_and_record<T>(
+    client: &Client,
+    caller: &Caller,
+    action: &str,
+    request: impl Future<Output = Result<T, NodeError>>,
+) -> Result<T, NodeError> {
+    let result = record_if_cancelled(client, caller, Some(action), request).await;
+    record(client, caller, action, &result);
+    result
+}
+
 /// Runs `request` and returns its result, which the caller must record.
 ///
 /// If the client hangs up first, this future is dropped, but the request may still be executed. In

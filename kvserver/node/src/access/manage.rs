@@ -69,10 +69,8 @@ impl Session {
         // Execute the change, and record it in the audit log.
         let action = audit::describe_change(&change);
         let write = self.node.router.execute_as(&caller, Command::Auth(change));
-        let result = audit::record_if_cancelled(&self.client, &caller, Some(&action), write).await;
-        let result = self.normalize_auth_error(result);
-        audit::record(&self.client, &caller, &action, &result);
-        result.map(|_| AuthResponse::Done)
+        let write = async { self.normalize_auth_error(write.await).map(|_| AuthResponse::Done) };
+        audit::run_and_record(&self.client, &caller, &action, write).await
     }
 
     fn who_am_i(&self, caller: &Caller) -> AuthResponse {

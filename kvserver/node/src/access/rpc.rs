@@ -12,7 +12,7 @@
 
 use crate::access::audit;
 use crate::access::session::{LastRotation, Session, needs_range_permit};
-use crate::certificates::rotation::RotationTarget;
+use crate::certificates::rotation::Rotation;
 use crate::replication::pacer::{LARGE_RESULT, STEP};
 use crate::replication::required_access;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
@@ -22,13 +22,12 @@ use kv_cluster::protocol::{
     OperationResult, Page, Pairs, ReadValue, StoreResult,
 };
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus, Step};
-use kv_store::auth::{Access, AuthError, Caller};
+use kv_store::auth::{Access, Auth, AuthError, Caller};
 use kv_store::{
     Answer, Bytes, Command, CommandError, Keys, LeaseId, Read, Requirement, Revision, Store,
 };
 use kvclient::protocol::{KvCall, KvOutcome, Refusal as KvRefusal, Request, Response, Status};
 use kvclient::remote::Handlers;
-use labrpc::LocalBoxFuture;
 use labrpc::schema::{Event, KvKind, Node};
 use raft::core::{Index, Server};
 use std::pin::pin;
@@ -43,40 +42,37 @@ fn read_access(keys: &Keys) -> Requirement<'_> {
 }
 
 /// Whether a request to start or finish a rotation repeats an earlier one. `last` is the previous
-/// request about the CA in the same session, and `target` is the state of the cluster's rotation.
+/// request about the CA in the same session, and `state` is the state of the cluster's rotation.
 fn is_repetition(
     request: RotationRequest,
     last: Option<&LastRotation>,
-    target: Option<&RotationTarget>,
+    state: Option<&Rotation>,
 ) -> bool {
-    let Some(target) = target else { return false };
+    let Some(state) = state else { return false };
     if request == RotationRequest::Start {
         // A start is repeated if this session has started the same rotation, and the rotation is
         // still at its first step.
         let has_started = last
-            .is_some_and(|last| last.request == request && last.certificate == target.certificate);
-        return has_started && target.step == Step::TrustsBoth;
+            .is_some_and(|last| last.request == request && last.certificate == state.certificate);
+        return has_started && state.target == Step::TrustsBoth;
     }
 
     // A finish is repeated if the rotation is past its first step. Switching certificates ends
     // connections, so the repetition may arrive in a new session. A new `kv` command is recognized
     // by asking for the status first.
     let is_new_command = last.is_some_and(|last| last.request == RotationRequest::Status);
-    target.step > Step::TrustsBoth && !is_new_command
+    state.target > Step::TrustsBoth && !is_new_command
 }
 
 impl Session {
     /// Runs a request that needs the role `root`, and records it in the audit log.
     async fn as_root<T>(
         &self,
-        action: String,
+        action: &str,
         request: impl Future<Output = Result<T, NodeError>>,
     ) -> Result<T, NodeError> {
         let caller = self.authorize_latest(Requirement::Root).await?;
-        let result =
-            audit::record_if_cancelled(&self.client, &caller, Some(&action), request).await;
-        audit::record(&self.client, &caller, &action, &result);
-        result
+        audit::run_and_record(&self.client, &caller, action, request).await
     }
 
     /// Runs a request that starts or finishes the replacement of the certificate authority (CA).
@@ -91,8 +87,8 @@ impl Session {
         rotation: impl Future<Output = Result<RotationStatus, NodeError>>,
     ) -> Result<RotationStatus, NodeError> {
         let caller = self.authorize_latest(Requirement::Root).await?;
-        let target = self.node.issuer.rotation_target().await?;
-        let is_repeated = is_repetition(request, last.as_ref(), target.as_ref());
+        let state = self.node.issuer.latest_rotation().await?;
+        let is_repeated = is_repetition(request, last.as_ref(), state.as_ref());
 
         let is_start = request == RotationRequest::Start;
         let action = if is_start { "trust a new CA" } else { "finish replacing the CA" };
@@ -102,7 +98,7 @@ impl Session {
 
         // Record a repetition only if it has created another CA, because the new key was lost.
         let has_new_authority = result.as_ref().is_ok_and(|status| {
-            target.as_ref().is_none_or(|target| target.certificate != status.certificate)
+            state.as_ref().is_none_or(|state| state.certificate != status.certificate)
         });
         if !is_repeated || has_new_authority {
             audit::record(&self.client, &caller, action, &result);
@@ -126,15 +122,6 @@ impl Session {
             && (is_restored || node.members.announcements().added_at(address) == Some(server))
     }
 
-    /// Calls `execute` recursively, which needs a boxed future.
-    fn execute_again(
-        self,
-        context: Context,
-        command: Command,
-    ) -> LocalBoxFuture<'static, StoreResult<Answer>> {
-        Box::pin(self.execute(context, command))
-    }
-
     /// Returns a description of a write if the audit log records writes.
     fn describe_if_audited<T>(&self, describe: impl FnOnce() -> Option<T>) -> Option<T> {
         if self.node.settings.audit { describe() } else { None }
@@ -151,35 +138,35 @@ impl Session {
 }
 
 impl NodeRpc for Session {
-    async fn operate(self, _: Context, call: KvCall) -> Result<OperationResult, NodeError> {
+    async fn operate(self, context: Context, call: KvCall) -> Result<OperationResult, NodeError> {
         let key = Keys::One(call.key().into());
         let requirement = Requirement::Keys(required_access(&call), &key);
         if call.is_get() {
-            let caller = self.authorize(requirement).await?;
             return self
-                .guard_read(requirement, Box::pin(self.node.router.operate_as(&caller, call)))
+                .guard_read(requirement, Box::pin(self.node().operate(context, call)))
                 .await;
         }
 
         let caller = self.authorize_write(requirement).await?;
         let action = self.describe_if_audited(|| audit::describe_call(&call));
+        let call_to_retry = self.has_unused_credentials(&caller).then(|| call.clone());
         let mut result = Box::pin(self.node.router.operate_as(&caller, call)).await;
 
         // Turn a failure into a denial. The only other cause of a failure is an empty key.
         let has_failed =
             matches!(result, Ok(OperationResult { outcome: KvOutcome::Failed {}, .. }));
         if has_failed && !key.first().is_empty() {
+            // If authentication was enabled meanwhile, try again with the client's credentials.
+            if let Some(call) = call_to_retry {
+                return Box::pin(self.operate(context, call)).await;
+            }
             let denial = self.permits(&caller, requirement).err();
             result = Err(self.error_for_client(denial.unwrap_or(AuthError::PermissionDenied)));
         }
 
         if let Some(action) = action {
-            audit::record_outcome(
-                &self.client,
-                &caller,
-                &action,
-                result.as_ref().map(|result| &result.outcome),
-            );
+            let outcome = result.as_ref().map(|result| &result.outcome);
+            audit::record_outcome(&self.client, &caller, &action, outcome);
         }
         result
     }
@@ -190,11 +177,9 @@ impl NodeRpc for Session {
         key: String,
         consistency: Consistency,
     ) -> Result<ReadValue, NodeError> {
-        self.guard_read(
-            read_access(&Keys::One(key.as_str().into())),
-            Box::pin(self.node().read(context, key, consistency)),
-        )
-        .await
+        let keys = Keys::One(key.as_str().into());
+        let read = Box::pin(self.node().read(context, key, consistency));
+        self.guard_read(read_access(&keys), read).await
     }
 
     async fn list(
@@ -206,11 +191,8 @@ impl NodeRpc for Session {
         consistency: Consistency,
     ) -> Result<Page, NodeError> {
         let keys = keys_with_prefix(prefix.as_bytes());
-        self.guard_read(
-            read_access(&keys),
-            Box::pin(self.node().list(context, prefix, after, limit, consistency)),
-        )
-        .await
+        let read = Box::pin(self.node().list(context, prefix, after, limit, consistency));
+        self.guard_read(read_access(&keys), read).await
     }
 
     async fn pairs(
@@ -251,15 +233,12 @@ impl NodeRpc for Session {
         revision: Revision,
     ) -> StoreResult<Pairs> {
         let keys = keys_with_prefix(&prefix);
-        if self.with_store(|store| store.auth().is_used()) == Some(true) {
+        if self.with_auth(Auth::is_used) == Some(true) {
             // Catch up for the latest permissions. The read itself may not contact the leader.
             self.catch_up().await?;
         }
-        self.guard_read(
-            read_access(&keys),
-            Box::pin(self.node().pairs_at(context, prefix, after, revision)),
-        )
-        .await
+        let read = Box::pin(self.node().pairs_at(context, prefix, after, revision));
+        self.guard_read(read_access(&keys), read).await
     }
 
     async fn find(
@@ -271,11 +250,9 @@ impl NodeRpc for Session {
         // Limit the number of range reads in progress on this connection.
         let is_range = !matches!(read.keys, Keys::One(_));
         let _permit = if is_range { self.range_permits.acquire().await.ok() } else { None };
-        self.guard_read(
-            read_access(&read.keys.clone()),
-            pin!(self.node().find(context, read, consistency)),
-        )
-        .await
+        let keys = read.keys.clone();
+        let read = pin!(self.node().find(context, read, consistency));
+        self.guard_read(read_access(&keys), read).await
     }
 
     async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {
@@ -304,8 +281,7 @@ impl NodeRpc for Session {
         // Execute the command. It is copied only if the audit log or a second attempt needs it.
         let audited_command = self.describe_if_audited(|| Some(command.clone()));
         let action = audited_command.as_ref().map(audit::describe_command);
-        let command_to_retry =
-            if self.has_unused_credentials(&caller) { Some(command.clone()) } else { None };
+        let command_to_retry = self.has_unused_credentials(&caller).then(|| command.clone());
         let is_read = matches!(&command, Command::Do(operation) if operation.only_reads());
         let request = Box::pin(self.node.router.execute_as(&caller, command));
         let result = self.normalize_auth_error(
@@ -321,7 +297,7 @@ impl NodeRpc for Session {
             && let Some(command) = command_to_retry
         {
             drop(permit);
-            return self.execute_again(context, command).await;
+            return Box::pin(self.execute(context, command)).await;
         }
         if let Some(command) = audited_command {
             audit::record_command(&self.client, &caller, &command, &result);
@@ -356,7 +332,7 @@ impl NodeRpc for Session {
     }
 
     async fn renew(self, context: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
-        if self.is_auth_enabled() {
+        if self.with_auth(Auth::is_used) == Some(true) {
             // Catch up for the latest permissions, because the log never checks a renewal.
             self.catch_up().await?;
         }
@@ -401,12 +377,8 @@ impl NodeRpc for Session {
 
         // Record a backup once, at the request for its first part.
         if next.is_none() {
-            audit::record(
-                &self.client,
-                &self.authorize(Requirement::Root).await?,
-                "back up the store",
-                &part,
-            );
+            let caller = self.authorize(Requirement::Root).await?;
+            audit::record(&self.client, &caller, "back up the store", &part);
         }
         part
     }
@@ -417,8 +389,7 @@ impl NodeRpc for Session {
     }
 
     async fn transfer(self, context: Context, to: Option<Server>) -> Result<Server, NodeError> {
-        self.as_root("transfer leadership".to_owned(), Box::pin(self.node().transfer(context, to)))
-            .await
+        self.as_root("transfer leadership", Box::pin(self.node().transfer(context, to))).await
     }
 
     async fn join(
@@ -430,13 +401,13 @@ impl NodeRpc for Session {
     ) -> Result<(), NodeError> {
         let is_expected = address.as_ref().is_some_and(|address| self.is_expected(server, address));
         let join = Box::pin(self.node().join(context, server, address, replaces));
-        if is_expected && replaces.is_none() {
-            return join.await;
-        }
         let action = match replaces {
             None => format!("add server {server}"),
             Some(old) => format!("replace server {old} with {server}"),
         };
+        if is_expected && replaces.is_none() {
+            return audit::run_and_record(&self.client, &Caller::Anonymous, &action, join).await;
+        }
 
         // A server with a certificate for an unused ID may add itself. Anything else needs `root`.
         let admission = &self.node.admission;
@@ -447,23 +418,17 @@ impl NodeRpc for Session {
             _ => false,
         };
         if !is_applicant {
-            return self.as_root(action, join).await;
+            return self.as_root(&action, join).await;
         }
 
-        let result = join.await;
-        if result.is_ok() {
-            admission.forget_applicants(|applicant| applicant == server);
-        }
-        audit::record(&self.client, &Caller::Server, &action, &result);
-        result
+        audit::run_and_record(&self.client, &Caller::Server, &action, join).await?;
+        admission.forget_applicants(|applicant| applicant == server);
+        Ok(())
     }
 
     async fn leave(self, context: Context, server: Server) -> Result<(), NodeError> {
-        self.as_root(
-            format!("remove server {server}"),
-            Box::pin(self.node().leave(context, server)),
-        )
-        .await
+        let action = format!("remove server {server}");
+        self.as_root(&action, Box::pin(self.node().leave(context, server))).await
     }
 
     async fn may_stop(self, context: Context, server: Server) -> Result<Option<String>, NodeError> {
@@ -482,11 +447,8 @@ impl NodeRpc for Session {
     }
 
     async fn join_token(self, context: Context, seconds: u64) -> Result<JoinToken, NodeError> {
-        self.as_root(
-            "create a join token".to_owned(),
-            Box::pin(self.node().join_token(context, seconds)),
-        )
-        .await
+        self.as_root("create a join token", Box::pin(self.node().join_token(context, seconds)))
+            .await
     }
 
     async fn rotation(
@@ -564,20 +526,17 @@ impl NodeRpc for Session {
 /// The key/value protocol of the labs. It has no error for a denial, so a denied operation simply
 /// fails, and the client can ask for the reason with another call.
 impl Handlers for Session {
-    async fn request(&self, request: Request) -> Response {
+    async fn request(&self, mut request: Request) -> Response {
         let server = &self.node.router.engine;
         let key = Keys::One(request.call.key().into());
+        let key_access = Requirement::Keys(required_access(&request.call), &key);
 
         // A get needs read access now. A write needs only a login here, and its key is checked when
         // it is executed: it may be a retry of a write that was allowed, which only the state
         // machine can tell.
         let is_get = request.call.is_get();
-        let caller = if is_get {
-            self.authorize(read_access(&key)).await
-        } else {
-            self.authorize_write(Requirement::Login).await
-        };
-        let caller = match caller {
+        let requirement = if is_get { key_access } else { Requirement::Login };
+        let caller = match self.authorize_write(requirement).await {
             Ok(caller) => caller,
             Err(NodeError::NoLeader | NodeError::Removed) => {
                 return server.refuse(&request, None, KvRefusal::NoQuorum);
@@ -588,8 +547,15 @@ impl Handlers for Session {
             }
         };
 
-        // Execute the request. Record a write that was executed, or may have been (`taken`).
+        // The log allows everything once authentication is disabled, which may happen before this
+        // write is executed. So replace a forbidden write with one that fails unless it is a retry.
         let action = self.describe_if_audited(|| audit::describe_call(&request.call));
+        let lacks_certificate = matches!(self.client.channel, Channel::NoCertificate);
+        if lacks_certificate && self.permits(&caller, key_access).is_err() {
+            request.call = KvCall::Delete { key: String::new() };
+        }
+
+        // Execute the request. Record a write that was executed, or may have been (`taken`).
         let response = server.request_as(&caller, request).await;
         match (&response, action) {
             (Response::Done(outcome), Some(action)) => {

@@ -400,16 +400,18 @@ impl Session {
     }
 
     /// Like [`authorize`](Self::authorize), for a request that waits for a leader. The log checks
-    /// users again, but not whether a server's certificate still belongs to a member, so a leader
-    /// must confirm that first.
+    /// users again, but not whether the client [has lost its channel](Self::has_lost_channel), so a
+    /// leader must confirm that first.
     pub(super) async fn authorize_write(
         &self,
         requirement: Requirement<'_>,
     ) -> Result<Caller, NodeError> {
-        if let Channel::ServerCertificate(certificate) = &self.client.channel
-            && !self.node.admission.is_own_certificate(certificate)
-        {
-            Box::pin(self.catch_up_without_election()).await?;
+        match &self.client.channel {
+            Channel::NoCertificate => Box::pin(self.catch_up()).await?,
+            Channel::ServerCertificate(peer) if !self.node.admission.is_own_certificate(peer) => {
+                Box::pin(self.catch_up_without_election()).await?;
+            }
+            _ => {}
         }
         self.authorize(requirement).await
     }

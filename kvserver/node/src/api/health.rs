@@ -234,11 +234,17 @@ impl Health {
             return None;
         }
 
+        // Followers hear from each other only in elections, so silence means nothing before one.
+        let election_time = 3 * self.issuer.settings.election_timeout;
+        let max_silence_ms = MAX_SILENCE_MS.max(election_time.as_millis() as u64);
+        let caught_up_at = self.router.engine.meter.caught_up_at.get();
+        let has_campaigned = caught_up_at.is_none_or(|at| at.elapsed() > election_time);
+
         // Find the other voters that are silent, or with which connections are refused.
         let members = raft.members();
         let refusals = self.peers.refusals.borrow();
         let is_responsive = |voter: &Server| {
-            self.router.last_contact_ms(*voter).is_some_and(|ms| ms <= MAX_SILENCE_MS)
+            self.router.last_contact_ms(*voter).is_some_and(|ms| ms <= max_silence_ms)
         };
         let others = members.voters().iter().filter(|voter| **voter != self.peers.me);
         let missing: Vec<Server> = others
@@ -255,7 +261,7 @@ impl Health {
                 self.peers.me
             );
         }
-        if missing.len() * 2 >= members.voters().len() {
+        if has_campaigned && missing.len() * 2 >= members.voters().len() {
             message += &format!(
                 ". There is no quorum without {}. Start the missing servers with the data \
                  directories they last used. If those are lost for good, use `kvserver recover` to \

@@ -35,19 +35,11 @@ pub(crate) struct Rotation {
     /// A cluster that is restored from a backup has another name, and ignores this state.
     cluster: String,
     /// The new CA's certificate in PEM format.
-    certificate: String,
+    pub(crate) certificate: String,
     /// The step that the servers should reach.
-    target: Step,
+    pub(crate) target: Step,
     /// The step that each server has reached.
     steps: BTreeMap<Server, Step>,
-}
-
-/// What the latest rotation asks of the servers.
-pub(crate) struct RotationTarget {
-    /// The step that they should reach.
-    pub(crate) step: Step,
-    /// The new CA's certificate in PEM format.
-    pub(crate) certificate: String,
 }
 
 impl Metadata for Option<Rotation> {
@@ -65,6 +57,10 @@ impl Rotation {
     fn lagging_servers(&self, servers: &BTreeSet<Server>, step: Step) -> BTreeSet<Server> {
         servers.iter().copied().filter(|server| self.step(*server) < step).collect()
     }
+
+    fn has_majority_at(&self, members: &BTreeSet<Server>, step: Step) -> bool {
+        2 * self.lagging_servers(members, step).len() < members.len()
+    }
 }
 
 impl Issuer {
@@ -75,15 +71,9 @@ impl Issuer {
             .filter(|state| state.cluster == self.peers.admission.address_book.cluster)
     }
 
-    async fn latest_rotation(&self) -> Result<Option<Rotation>, NodeError> {
+    pub(crate) async fn latest_rotation(&self) -> Result<Option<Rotation>, NodeError> {
         self.router.caught_up_store().await?;
         Ok(self.rotation_state())
-    }
-
-    /// Returns the target of the latest rotation, if there has been one.
-    pub(crate) async fn rotation_target(&self) -> Result<Option<RotationTarget>, NodeError> {
-        let Some(state) = self.latest_rotation().await? else { return Ok(None) };
-        Ok(Some(RotationTarget { step: state.target, certificate: state.certificate }))
     }
 
     /// Whether the cluster or this server is in the middle of a rotation.
@@ -175,8 +165,7 @@ impl Issuer {
         {
             // A rotation is in progress. Replace it only if it has not reached a majority, and no
             // responding server has its key. No client has been given its certificate in that case.
-            let is_established =
-                2 * state.lagging_servers(members, Step::TrustsBoth).len() < members.len();
+            let is_established = state.has_majority_at(members, Step::TrustsBoth);
             if is_established || self.obtain_authority(state).await.is_some() {
                 return Ok(());
             }
@@ -217,7 +206,8 @@ impl Issuer {
         let blocker = match self.peers.get(server) {
             Ok(peer) => peer.control.cannot_rotate(context()).await.map_err(|_| {
                 invalid(format!(
-                    "cannot replace the CA: {server} runs an earlier version. Upgrade all servers"
+                    "cannot replace the CA: {server} has stopped responding, or runs an earlier \
+                     version. Upgrade all servers if necessary, and try again"
                 ))
             })?,
             // There is no connection to this server itself.
@@ -262,7 +252,11 @@ impl Issuer {
                 .await?;
                 Step::Switched
             }
-            Step::Switched if state.lagging_servers(responsive, Step::Switched).is_empty() => {
+            // A slow server counts as unresponsive, and locking it out must not cost the quorum.
+            Step::Switched
+                if state.lagging_servers(responsive, Step::Switched).is_empty()
+                    && state.has_majority_at(members, Step::Switched) =>
+            {
                 Step::Finished
             }
             Step::Switched | Step::Finished => return Ok(()),
@@ -307,7 +301,7 @@ impl Issuer {
             let step_result = self.take_next_step().await;
 
             // Log the first of the two errors, unless it was the last one logged.
-            let result = if switch_result.is_err() { switch_result } else { step_result };
+            let result = switch_result.and(step_result);
             if let Err(NodeError::Invalid(problem)) = result
                 && last_problem.as_ref() != Some(&problem)
             {

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 pub(super) const CASES: &[Scenario] = &[
+    case!(5, a_slow_election_is_not_reported_as_a_lost_quorum),
     case!(3, any_server_accepts_any_request_and_a_restart_loses_nothing),
     case!(3, a_lagging_server_receives_a_snapshot),
     case!(3, a_lagging_server_receives_entries_that_were_replayed_at_startup),
@@ -24,6 +25,19 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, clients_of_another_cluster_are_refused_with_an_explanation),
     case!(3, a_server_without_a_majority_reports_that_there_is_no_leader),
 ];
+
+async fn a_slow_election_is_not_reported_as_a_lost_quorum(servers: &Servers) {
+    servers.start_all(|settings| settings.election_timeout = Duration::from_secs(5)).await;
+    let leader = servers.wait_for_status(|status| status.ready).await.server.0;
+    sleep(Duration::from_secs(20)).await;
+    servers.machine(leader).kill();
+    let node = servers.node(leader % 3 + 1);
+    for _ in 0..200 {
+        let checks = format!("{:?}", node.checks(context()).await);
+        assert!(!checks.contains("no quorum"), "{checks}");
+        sleep(Duration::from_millis(100)).await;
+    }
+}
 
 fn put(key: &str, value: &str) -> KvCall {
     KvCall::Put { key: key.to_owned(), value: value.to_owned() }

@@ -2,12 +2,14 @@
 
 use super::Servers;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
+use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::tls::ANY_SERVER;
 use kv_cluster::{Cluster, Options};
 use kv_node::etcd::messages::*;
 use kv_store::auth::{Access, AuthChange, Permission, Secret};
 use kv_store::{Command, Keys};
 use kv_testing::etcd::{Client, Stream};
+use kvclient::protocol::{KvCall, Server};
 use labrpc::{context, system};
 use scenario::Scenario;
 use std::time::Duration;
@@ -16,6 +18,9 @@ use tokio::time::{sleep, timeout};
 pub(super) const CASES: &[Scenario] = &[
     case!(3, streams_end_when_their_user_loses_access),
     case!(3, streams_without_a_certificate_end_when_authentication_is_disabled),
+    case!(3, a_lagging_server_needs_a_certificate_once_authentication_is_disabled),
+    case!(3, a_forbidden_write_fails_while_authentication_is_being_disabled),
+    case!(3, a_lagging_server_uses_passwords_once_authentication_is_enabled),
     case!(3, a_waiting_lock_ends_when_its_user_may_no_longer_write),
     case!(3, a_waiter_needs_to_write_only_its_own_key),
 ];
@@ -154,6 +159,85 @@ async fn streams_without_a_certificate_end_when_authentication_is_disabled(serve
     servers.use_tls();
     servers.start().await;
     check_streams_end(servers, AuthChange::Disable).await;
+}
+
+/// Makes a change that s2 learns of only after `requests` have arrived there.
+async fn while_s2_lags<T>(
+    servers: &Servers,
+    missed: AuthChange,
+    requests: impl Future<Output = T>,
+) -> T {
+    let sim = &servers.world.sim;
+    let all_servers = [1, 2, 3].map(Server);
+    sim.isolate(Server(2), &all_servers);
+    servers.wait_for_leader_loss(2).await;
+    sleep(2 * SECOND).await;
+    change(servers, missed).await;
+    let heal = async {
+        sleep(SECOND / 10).await;
+        sim.heal_all(&all_servers);
+    };
+    let (results, ()) = futures::join!(requests, heal);
+    results
+}
+
+fn put(key: &str) -> KvCall {
+    KvCall::Put { key: key.to_owned(), value: "x".to_owned() }
+}
+
+async fn a_lagging_server_needs_a_certificate_once_authentication_is_disabled(servers: &Servers) {
+    servers.use_tls();
+    servers.start().await;
+    let ann = Ann::log_in(servers).await;
+    let node = &ann.native.nodes()[0].1;
+    let requests = futures::future::join(
+        node.operate(context(), put("l/key")),
+        node.execute(context(), Command::Revoke(1)),
+    );
+    let results = while_s2_lags(servers, AuthChange::Disable, requests).await;
+    assert!(
+        matches!(results, (Ok(Err(NodeError::Auth(_))), Ok(Err(NodeError::Auth(_))))),
+        "{results:?}"
+    );
+}
+
+async fn a_forbidden_write_fails_while_authentication_is_being_disabled(servers: &Servers) {
+    servers.use_tls();
+    servers.start().await;
+    let ann = Ann::log_in(servers).await;
+    let mut clients = Vec::new();
+    for _ in 0..6 {
+        clients.push(servers.client_for_cluster(&ann.native).await);
+    }
+    let writers = clients.iter_mut().map(async |client| {
+        for _ in 0..20 {
+            client.put("forbidden", "x").await.expect_err("ann may not write this key");
+        }
+    });
+    let disable = async {
+        sleep(SECOND / 20).await;
+        change(servers, AuthChange::Disable).await;
+    };
+    futures::join!(futures::future::join_all(writers), disable);
+    assert_eq!(servers.read(1, "forbidden", Consistency::Strong).await.as_deref(), Ok(""));
+}
+
+async fn a_lagging_server_uses_passwords_once_authentication_is_enabled(servers: &Servers) {
+    servers.start().await;
+    let token = super::users::add_users(servers).await;
+    let empty = serde_json::json!({});
+    servers.json_with_token(2, "auth/disable", Some(&token), &empty).await.expect("root may");
+    let credentials = Some(Credentials::Password(ann(), Secret("secret".to_owned())));
+    let ann = Cluster::new(vec![servers.address(2)], Options { credentials, ..Options::default() });
+    let anonymous = servers.node(2);
+
+    let requests = futures::future::join(
+        ann.nodes()[0].1.operate(context(), put("a")),
+        anonymous.renew(context(), vec![1]),
+    );
+    let enable = AuthChange::Enable { token_key: Secret::default() };
+    let results = while_s2_lags(servers, enable, requests).await;
+    assert!(matches!(results, (Ok(Ok(_)), Ok(Err(NodeError::Auth(_))))), "{results:?}");
 }
 
 async fn a_waiting_lock_ends_when_its_user_may_no_longer_write(servers: &Servers) {

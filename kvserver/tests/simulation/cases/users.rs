@@ -1,6 +1,6 @@
 //! Users, roles and the audit log.
 
-use super::Servers;
+use super::{Servers, wait_until};
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{Cluster, Options};
@@ -16,6 +16,7 @@ use std::rc::Rc;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, etcd_clients_manage_users_and_roles),
+    case!(3, an_announced_join_is_audited),
     case!(3, native_calls_check_permissions_and_are_audited_without_secrets),
 ];
 
@@ -93,6 +94,17 @@ pub(super) fn capture_log(servers: &Servers) -> Rc<RefCell<String>> {
         false
     });
     log
+}
+
+async fn an_announced_join_is_audited(servers: &Servers) {
+    let log = capture_log(servers);
+    servers.start_all(|settings| settings.audit = true).await;
+    servers.put("k").await;
+    let member = json!({"peerURLs": ["http://host4:7001"]});
+    servers.json(1, "cluster/member/add", &member).await.expect("anybody may");
+    servers.add(4, |_| {}).await;
+    servers.wait_for_members(&[1, 2, 3, 4]).await;
+    wait_until("the record", async || log.borrow().contains("add server s4")).await;
 }
 
 async fn native_calls_check_permissions_and_are_audited_without_secrets(servers: &Servers) {
