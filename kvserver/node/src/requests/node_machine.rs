@@ -245,7 +245,7 @@ impl NodeMachine {
         }
 
         // The judge does not model permissions. It can skip a denied request, which has no effect.
-        let is_denied = self.inner.store.auth().enabled
+        let is_denied = self.inner.store.auth().is_used()
             && matches!(answer, EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {}));
         let event = match (session_call, answer) {
             (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => {
