@@ -32,6 +32,7 @@ mod certificates;
 mod error;
 pub mod etcd;
 mod lifecycle;
+mod lineage;
 mod membership;
 mod network;
 mod node;

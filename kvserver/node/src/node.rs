@@ -3,7 +3,7 @@
 mod thread;
 mod trace_files;
 
-use crate::error::StartError;
+use crate::error::{StartError, failed_to};
 use crate::settings::Settings;
 use kv_cluster::auth::Client;
 use kv_cluster::protocol::{NodeRpcClient, NodeRpcRequest, NodeRpcResponse};
@@ -94,9 +94,7 @@ impl ServerThread {
                 Channels { requests, sockets, etcd: etcd_sockets, stop_receiver: stopped };
             run(&settings, thread_metrics, channels, &startup_sender)
         });
-        let thread = thread.map_err(|error| {
-            StartError::Other(format!("cannot start the server's thread: {error}"))
-        })?;
+        let thread = thread.map_err(failed_to("start the server's thread"))?;
 
         // Wait until the server listens. If the channel closes instead, the thread has panicked.
         match startup_receiver.recv() {

@@ -34,7 +34,9 @@ pub fn create_cluster_early(settings: &Settings) -> Result<(), StartError> {
     labrpc::private::create_dir_all(&settings.data)
         .map_err(failed_to("create the data directory"))?;
     let service = settings.service.unwrap_or_default();
-    write_cluster(&DataDir::real(&settings.data), &[settings.me], service, None)
+    let dir = DataDir::real(&settings.data);
+    dir.write(lifecycle::open::CREATING_FILE, "\n")
+        .and_then(|()| write_cluster(&dir, &[settings.me], service, None))
         .map_err(failed_to("store the new cluster's information"))
 }
 
@@ -74,7 +76,7 @@ pub fn recover(settings: &Settings) -> Result<RecoveryReport, StartError> {
 /// Returns an error if the directory already has data, the backup cannot be read, or the disk
 /// fails.
 pub fn restore(settings: &Settings, backup: impl Read) -> Result<u64, StartError> {
-    make_folder(&settings.data).map_err(failed_to("create the data directory"))?;
+    make_folder(&settings.data, 0o700).map_err(failed_to("create the data directory"))?;
     in_directory(settings, async |dir| dir.restore(settings, backup).await)
 }
 
@@ -97,39 +99,38 @@ fn in_directory<T>(
     let mut work = pin!(work(&dir));
     // Poll the work once without a runtime. It needs one only if it waits for the log's thread.
     let result = match (&mut work).now_or_never() {
-        Some(result) => result?,
-        None => labrpc::real::run(work).map_err(failed_to("write the log"))??,
+        Some(result) => result,
+        None => labrpc::real::run(work).map_err(failed_to("write the log"))?,
     };
-    chown_to_dir_owner(&settings.data)
-        .map_err(failed_to("change the files' owner to match the data directory"))?;
+
+    // Work that has failed may have left files too.
+    let chowned = fs::read_dir(&settings.data)
+        .and_then(|mut files| files.try_for_each(|file| copy_owner(&settings.data, &file?.path())));
+    let result = result?;
+    chowned.map_err(failed_to("change the files' owner to match the data directory"))?;
     Ok(result)
 }
 
-/// Chowns the files to the owner of the data directory. Otherwise, files created as root would not
-/// be writable by the server's user.
+/// Gives what root has created to the folder's owner, so that the server's user can write it. Other
+/// users cannot give files away, and may well work in a folder that belongs to root.
 #[cfg(unix)]
-fn chown_to_dir_owner(data: &Path) -> io::Result<()> {
-    use std::os::unix::fs::{MetadataExt, chown};
-    let owner = data.metadata()?;
-    for file in fs::read_dir(data)? {
-        let file = file?;
-        if file.metadata()?.uid() != owner.uid() {
-            chown(file.path(), Some(owner.uid()), Some(owner.gid()))?;
-        }
+fn copy_owner(folder: &Path, path: &Path) -> io::Result<()> {
+    use std::os::unix::fs::{MetadataExt, lchown};
+    let owner = folder.metadata()?;
+    if path.symlink_metadata()?.uid() != 0 || owner.uid() == 0 {
+        return Ok(());
     }
-    Ok(())
+    match lchown(path, Some(owner.uid()), Some(owner.gid())) {
+        // Another user has come across a file of root, such as `lost+found`.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        result => result,
+    }
 }
 
-/// Creates a directory and any missing parents, with the same owner as the nearest existing
-/// ancestor.
+/// Creates a directory and any missing parents, for the owner of the nearest existing ancestor.
 #[cfg(unix)]
-fn make_folder(data: &Path) -> io::Result<()> {
-    make_folder_with_mode(data, 0o700)
-}
-
-#[cfg(unix)]
-fn make_folder_with_mode(data: &Path, mode: u32) -> io::Result<()> {
-    use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
+fn make_folder(data: &Path, mode: u32) -> io::Result<()> {
+    use std::os::unix::fs::DirBuilderExt;
 
     if data.exists() {
         return Ok(());
@@ -137,23 +138,17 @@ fn make_folder_with_mode(data: &Path, mode: u32) -> io::Result<()> {
 
     let parent =
         data.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    make_folder_with_mode(parent, 0o777)?;
+    make_folder(parent, 0o777)?;
     fs::DirBuilder::new().mode(mode).create(data)?;
-
-    let owner = parent.metadata()?;
-    if data.metadata()?.uid() == owner.uid() {
-        Ok(())
-    } else {
-        chown(data, Some(owner.uid()), Some(owner.gid()))
-    }
+    copy_owner(parent, data)
 }
 
 #[cfg(not(unix))]
-fn make_folder(data: &Path) -> io::Result<()> {
+fn make_folder(data: &Path, _mode: u32) -> io::Result<()> {
     fs::create_dir_all(data)
 }
 
 #[cfg(not(unix))]
-fn chown_to_dir_owner(_: &Path) -> io::Result<()> {
+fn copy_owner(_: &Path, _: &Path) -> io::Result<()> {
     Ok(())
 }

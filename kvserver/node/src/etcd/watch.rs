@@ -475,9 +475,9 @@ fn denial_reason(error: impl Into<Status>) -> String {
 
 /// What a group has found in the store's history.
 enum Batch {
-    /// No event for its keys.
+    /// No event that passes its filters, so it is still idle.
     Empty,
-    /// Events, which have been queued unless the watch's filters exclude them.
+    /// Events, which have been queued.
     Handled,
 }
 
@@ -558,10 +558,6 @@ impl RunningGroup {
         let room = self.room.clone().acquire_many_owned(BATCH_BYTES as u32).await;
         let mut room = room.expect("the semaphore is never closed");
         let mut events = watcher.read(replica).await?;
-        if events.is_empty() {
-            return Ok(Batch::Empty);
-        }
-
         if !self.create.filters.is_empty() {
             events.retain(|event| match event {
                 Event::Put(..) => !self.create.filters.contains(&NO_PUT),
@@ -569,7 +565,7 @@ impl RunningGroup {
             });
         }
         if events.is_empty() {
-            return Ok(Batch::Handled);
+            return Ok(Batch::Empty);
         }
 
         // Estimate the batch's size from its first events, and give back the room it does not need.

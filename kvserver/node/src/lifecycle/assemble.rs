@@ -20,7 +20,7 @@ use crate::membership::members::Members;
 use crate::membership::migration::Migration;
 use crate::network::acceptor::{Acceptor, Services};
 use crate::network::clients::{Clients, handler};
-use crate::peers::address_book::{AddressBook, Stage};
+use crate::peers::address_book::{ADDRESSES_FILE, AddressBook, Stage};
 use crate::peers::admission::Admission;
 use crate::peers::connections::{Dialer, Peers, Refusals};
 use crate::peers::control::ControlRpc;
@@ -88,6 +88,16 @@ pub(super) fn assemble(
     let capacity = Rc::new(Capacity::new(&settings, wal.clone(), meter.metrics.clone()));
     let backend = start_backend(&dialer, host.clone(), storage, next_snapshot.clone(), &capacity)?;
     let engine = Engine { backend, meter, wal, capacity };
+
+    // A server that knows no other would neither reach nor accept the members in its log.
+    let has_peers = engine.raft().members().all().iter().any(|member| *member != settings.me);
+    if has_peers && admission.address_book.servers() == [settings.me] {
+        return Err(StartError::Other(format!(
+            "the other members' addresses are missing from {}. Copy that file from one of them, or \
+             list them in `cluster.nodes`",
+            settings.data.join(ADDRESSES_FILE).display()
+        )));
+    }
 
     // Let Raft check its own invariants, unless the judge will check a trace, or a lesson breaks
     // them on purpose.

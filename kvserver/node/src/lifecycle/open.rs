@@ -2,10 +2,9 @@
 
 use crate::error::{StartError, failed_to};
 use crate::membership::join;
-use crate::membership::migration::record_migration;
-use crate::peers::address_book::{ADDRESSES_FILE, AddressBook, InitialCluster};
+use crate::peers::address_book::{AddressBook, InitialCluster};
 use crate::settings::{Service, Settings};
-use crate::storage::cluster_files::{StoredCluster, read_cluster, require_snapshot};
+use crate::storage::cluster_files::{StoredCluster, read_cluster, require_snapshot, write_cluster};
 use crate::storage::directory::DataDir;
 use crate::storage::disk_machine::LoadedSnapshot;
 use crate::storage::meter::Meter;
@@ -16,6 +15,9 @@ use kv_http::metrics::Metrics;
 use raft::core::{Index, Saved};
 use raft_wal::Wal;
 use std::sync::Arc;
+
+/// Exists while the cluster has been stored but its log has not, which otherwise means a lost log.
+pub(crate) const CREATING_FILE: &str = "creating";
 
 /// The state that a server has read from its data directory.
 pub struct OpenedState {
@@ -37,14 +39,26 @@ pub(super) async fn open(
     peer_service: Option<Service>,
 ) -> Result<OpenedState, StartError> {
     origin::check(dir, settings)?;
+    let stored_cluster = read_cluster(dir)
+        .map_err(failed_to("read the cluster information in the data directory"))?;
+
+    // Opening a missing log would create an empty one, and so hide the loss.
+    let had_log =
+        origin::has_started(dir) || (stored_cluster.is_some() && !dir.exists(CREATING_FILE));
+    if had_log && raft_wal::incarnation(&*dir.folder)? == 0 {
+        return Err(lost_log_error(settings));
+    }
 
     let mut wal = dir.open_log(settings)?;
+    dir.remove(CREATING_FILE).map_err(failed_to("write to the data directory"))?;
     let (saved, entries) = wal.load_lazily();
     let last_index = wal.last_index();
     let is_unused = saved == Saved::default() && last_index == 0;
-    // A stored term alone does not determine the service.
     let has_entries = saved.snap.is_some() || last_index > 0;
 
+    if has_entries && stored_cluster.is_none() {
+        return Err(lost_members_error(settings));
+    }
     if has_entries {
         // A server that has cluster data no longer needs the backup.
         remove_backup(dir).map_err(failed_to("delete the restored backup"))?;
@@ -55,32 +69,22 @@ pub(super) async fn open(
 
     // Determine the cluster. On its first start, a server learns of it from the servers that it
     // joins, or creates it alone, or leaves it to the bootstrap.
-    let stored_cluster = read_cluster(dir)
-        .map_err(failed_to("read the cluster information in the data directory"))?;
-
-    let has_cluster = match &stored_cluster {
-        Some(cluster) if is_unused && awaits_join(cluster, settings) => false,
-        Some(_) => true,
-        None => false,
-    };
+    let stored_cluster =
+        stored_cluster.filter(|cluster| !(is_unused && awaits_join(cluster, settings)));
 
     // `new_cluster` is set only if the cluster is learned or created right here.
-    let new_cluster = if has_cluster {
+    let new_cluster = if stored_cluster.is_some() {
         None
     } else if !settings.join.is_empty() {
         let disk = wal.snapshots().disk();
         Some(join::fetch_cluster_info(settings, disk).await?)
     } else if settings.members.len() == 1 {
         // There are no other servers to ask. See `would_create_cluster`.
-        let addresses = settings.members.clone();
-        let cluster = settings.cluster.clone();
-        // Earlier versions did not store the initial members.
-        let service = if has_entries { Service::Lab } else { settings.service.unwrap_or_default() };
         Some(InitialCluster {
             initial_members: vec![settings.me],
-            addresses,
-            cluster,
-            service,
+            addresses: settings.members.clone(),
+            cluster: settings.cluster.clone(),
+            service: settings.service.unwrap_or_default(),
             first_disk: None,
         })
     } else {
@@ -95,27 +99,43 @@ pub(super) async fn open(
         storage.migration_index.get().is_some_and(|index| index <= wal.committed_at_open());
 
     // Determine the service, and switch to the store if the cluster has migrated.
-    let known_service = match (&new_cluster, &stored_cluster) {
-        (Some(new_cluster), _) => Some(new_cluster.service),
-        (None, Some(stored)) => Some(stored.service),
-        (None, None) if has_entries => Some(Service::Lab),
-        (None, None) => None,
-    };
+    let new_service = new_cluster.as_ref().map(|cluster| cluster.service);
+    let known_service = stored_cluster.as_ref().map(|cluster| cluster.service).or(new_service);
     let mut service = Service::choose(settings.service, known_service, peer_service);
     if service == Service::Lab && (peer_service == Some(Service::Store) || has_migrated) {
         service = Service::Store;
-        // With `new_cluster`, the address book writes the cluster information below.
-        let stored_cluster = if new_cluster.is_none() { stored_cluster } else { None };
-        record_migration(dir, stored_cluster)
-            .map_err(failed_to("record the migration to the store"))?;
+        tracing::info!(
+            "migrating to the store; earlier versions will not be able to use this data directory"
+        );
+        if let Some(cluster) = stored_cluster {
+            write_cluster(dir, &cluster.initial_members, service, None)
+                .map_err(failed_to("record the migration to the store"))?;
+        }
     }
     service.check(settings.service)?;
 
     let address_book =
         AddressBook::open(settings, dir, wal.incarnation(), new_cluster, is_unused, service);
-    let address_book = address_book.map_err(failed_to("store the servers' addresses"))?;
+    let address_book = address_book.map_err(failed_to("use the data directory"))?;
 
     Ok(OpenedState { wal, address_book, storage, snapshot, last_index })
+}
+
+fn lost_log_error(Settings { me, data, .. }: &Settings) -> StartError {
+    StartError::Other(format!(
+        "{me} has used {}, but its log is missing, or the log's file `identity`. If the other \
+         servers are running, start one with a new ID, an empty data directory, `--cluster-join` \
+         and `--cluster-replace {me}`. Otherwise move the directory away, and restore a backup",
+        data.display()
+    ))
+}
+
+pub(super) fn lost_members_error(Settings { me, data, .. }: &Settings) -> StartError {
+    StartError::Other(format!(
+        "{} has a log, but the file `members` is missing. Copy it from another server. If the \
+         cluster began with {me} alone, its two lines are `{me}` and the service, usually `store`",
+        data.display()
+    ))
 }
 
 /// Whether a start would create an empty cluster without asking any other server.
@@ -128,16 +148,11 @@ pub(crate) fn would_create_cluster(dir: &DataDir, settings: &Settings) -> Result
     let has_log = raft_wal::incarnation(&*dir.folder)? > 0;
     let stored_cluster = read_cluster(dir)
         .map_err(failed_to("read the cluster information in the data directory"))?;
-    if let Some(cluster) = stored_cluster {
-        // Only the log knows of the members that were added later.
-        let has_lost_log = !has_log && (origin::has_started(dir) || dir.exists(ADDRESSES_FILE));
-        return Ok(has_lost_log && cluster.initial_members == [settings.me]);
-    }
-    if !settings.join.is_empty() || settings.members.len() > 1 {
+    if stored_cluster.is_some() || !settings.join.is_empty() || settings.members.len() > 1 {
         return Ok(false);
     }
 
-    // A failed attempt to join leaves an empty log. Early versions stored nothing but the log.
+    // A failed attempt to join leaves an empty log. `open` refuses one that has entries.
     Ok(!has_log || dir.open_log(settings)?.last_index() == 0)
 }
 

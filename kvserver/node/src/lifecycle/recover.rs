@@ -12,6 +12,8 @@
 
 use crate::error::{StartError, failed_to};
 use crate::etcd::KEEP_REVISION;
+use crate::lifecycle::open::lost_members_error;
+use crate::lineage::Lineage;
 use crate::membership::announcements::Announcements;
 use crate::requests::metadata::Metadata;
 use crate::secrets;
@@ -47,15 +49,16 @@ pub(crate) fn open(dir: &DataDir, settings: &Settings) -> Result<(Wal, StoredClu
     let cluster = read_marked_cluster(dir, Some(Marker::Recovering))
         .map_err(failed_to("read the cluster information in the data directory"))?;
     // Opening a missing log would create an empty one, and so hide the loss from the next start.
-    let has_log = raft_wal::incarnation(&*dir.folder)? > 0;
-    let Some(cluster) = cluster.filter(|_| has_log) else {
-        let message = format!(
-            "{} contains no cluster data; there is nothing to recover",
-            settings.data.display()
-        );
-        return Err(StartError::Other(message));
-    };
-    Ok((dir.open_log(settings)?, cluster))
+    if raft_wal::incarnation(&*dir.folder)? > 0 {
+        let wal = dir.open_log(settings)?;
+        match cluster {
+            Some(cluster) => return Ok((wal, cluster)),
+            None if wal.last_index() > 0 => return Err(lost_members_error(settings)),
+            None => {}
+        }
+    }
+    let data = settings.data.display();
+    Err(StartError::Other(format!("{data} contains no cluster data; there is nothing to recover")))
 }
 
 impl DataDir {
@@ -92,19 +95,9 @@ impl DataDir {
         }
         let keys = machine.view().count();
 
-        // Start the new cluster from a snapshot that follows the last entry, in a new term.
-        let position = (last_index + 1, saved.hard.term + 1);
-        let name = format!("{}, recovered from {}", settings.cluster, settings.me);
-        create_single_server_cluster(
-            self,
-            settings,
-            wal,
-            position,
-            Marker::Recovering,
-            machine,
-            &name,
-        )
-        .await?;
+        let term = saved.hard.term;
+        create_single_server_cluster(self, settings, wal, term, Lineage::Recovered, machine)
+            .await?;
 
         Ok(RecoveryReport { keys, last_index, commit_index, previous_voters })
     }
@@ -118,9 +111,8 @@ impl DataDir {
     }
 }
 
-/// Creates a cluster with this server as its only member and `machine` as its initial state. The
-/// cluster's internal name is `name` plus a timestamp. `index` and `term` give the log position of
-/// its snapshot, which comes after the last entry.
+/// Creates a cluster with this server as its only member and `machine` as its initial state. It
+/// starts from a snapshot that follows the last entry, in the term after `last_term`.
 ///
 /// A store's revisions resume above any that the previous cluster could have used, unless its data
 /// is marked with [`KEEP_REVISION`], or the settings have an increment.
@@ -128,12 +120,14 @@ pub(crate) async fn create_single_server_cluster(
     dir: &DataDir,
     settings: &Settings,
     mut wal: Wal,
-    (index, term): (Index, Term),
-    marker: Marker,
+    last_term: Term,
+    lineage: Lineage,
     mut machine: DiskMachine,
-    name: &str,
 ) -> Result<(), StartError> {
     let me = settings.me;
+    let index = wal.last_index() + 1;
+    let term = last_term + 1;
+    let marker = if lineage == Lineage::Recovered { Marker::Recovering } else { Marker::Restoring };
     let since_epoch = labrpc::system::unix_time();
 
     // Remove what belongs to the previous cluster from a store, and move its revision ahead.
@@ -163,7 +157,7 @@ pub(crate) async fn create_single_server_cluster(
     marker.set(dir).map_err(failed_to("write to the data directory"))?;
 
     // Store the name first: from then on, servers from the previous cluster are rejected.
-    let name = format!("{name} ({:x})", since_epoch.as_nanos());
+    let name = lineage.new_name(settings);
     let result = write_cluster(dir, &[me], service, Some(&name)).and_then(|()| clear(dir));
     result.map_err(failed_to("store the new cluster's information"))?;
 

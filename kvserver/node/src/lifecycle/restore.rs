@@ -7,14 +7,14 @@
 
 use crate::error::{StartError, failed_to};
 use crate::lifecycle::recover::create_single_server_cluster;
+use crate::lineage::Lineage;
 use crate::replication::ExecutedRequests;
 use crate::settings::Settings;
 use crate::storage::cluster_files::{Marker, read_cluster, read_marked_cluster};
 use crate::storage::directory::{DataDir, FileCursor};
 use crate::storage::disk_machine::DiskMachine;
 use crate::storage::stored_backup::{
-    INCOMPLETE_FILE, NAME_SEPARATOR, PREFIX, read_increment, remove_backup, stored_backup,
-    write_increment,
+    INCOMPLETE_FILE, PREFIX, read_increment, remove_backup, stored_backup, write_increment,
 };
 use raft::core::Saved;
 use raft::storage::Store;
@@ -99,7 +99,7 @@ fn claim_directory(dir: &DataDir, settings: &Settings) -> Result<(), StartError>
         synced.and_then(|()| dir.folder.sync()).map_err(failed_to("store the backup"))?;
     }
 
-    // Check the log too, because early versions did not store the initial members.
+    // Check the log too, because the file `members` may have been lost.
     let mut wal = dir.open_log(settings)?;
     if wal.load() != Saved::default() {
         return Err(in_use_error(settings));
@@ -144,20 +144,12 @@ pub(crate) async fn create_cluster(dir: &DataDir, settings: &Settings) -> Result
     log.executed = ExecutedRequests::default();
 
     let mut wal = dir.open_log(settings)?;
-    let saved = wal.load();
-    let position = (saved.log.last_index() + 1, saved.hard.term + 1);
-    let name = format!("{}{NAME_SEPARATOR}{digest} on {}", settings.cluster, settings.me);
+    let term = wal.load().hard.term;
     let revision_increment = read_increment(dir).map_err(failed_to("read the data directory"))?;
-    create_single_server_cluster(
-        dir,
-        &Settings { revision_increment, ..settings.clone() },
-        wal,
-        position,
-        Marker::Restoring,
-        DiskMachine::Store(Box::new(log)),
-        &name,
-    )
-    .await?;
+    let settings = Settings { revision_increment, ..settings.clone() };
+    let machine = DiskMachine::Store(Box::new(log));
+    let lineage = Lineage::Restored { digest };
+    create_single_server_cluster(dir, &settings, wal, term, lineage, machine).await?;
 
     // Delete the backup last: after a crash before this point, it is needed to start over.
     remove_backup(dir).map_err(failed_to("delete the backup"))

@@ -8,14 +8,7 @@
 //!
 //! A cluster can also be created from a backup that an operator has placed in the data directory of
 //! one or more servers. One of them restores the backup as a cluster of one, and the others join
-//! it. Servers tell each other about their backups through the cluster name that they use
-//! internally. For a cluster that is configured as `kv`, that name is:
-//!
-//! ```text
-//! kv                                             the server has no backup
-//! kv, restored from backup DIGEST                it has this backup, and no cluster yet
-//! kv, restored from backup DIGEST on s1 (TIME)   its cluster was created from this backup, by s1
-//! ```
+//! it. Servers tell each other about their backups through their [`Lineage`].
 //!
 //! Invariants
 //! - Until its cluster has been created, a server has no Raft connections: it neither votes nor
@@ -26,13 +19,13 @@
 //! decide once it has heard from all the others; if a disk were replaced at that moment, some
 //! servers would accept it and others would not.
 
+use crate::lineage::Lineage;
 use crate::peers::address_book::{AddressBook, NextStart, Stage};
 use crate::peers::admission::Admission;
 use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
 use crate::peers::control::{ClusterInfo, ClusterView, QueryError};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::format_servers;
-use crate::storage::stored_backup::NAME_SEPARATOR;
 use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
 use raft::core::Server;
@@ -80,9 +73,8 @@ struct NewServer<'a> {
     excluded_servers: &'a BTreeSet<Server>,
     /// The configured cluster name.
     cluster: &'a str,
-    /// If this server has a backup to restore, its internal cluster name, which identifies the
-    /// backup.
-    backup_name: Option<&'a str>,
+    /// The digest of the backup that this server has to restore.
+    backup: Option<String>,
 }
 
 /// Another server runs a different service.
@@ -90,14 +82,6 @@ struct ServiceMismatch {
     reason: String,
     /// The service to adopt, if this server should switch.
     switch_to: Option<Service>,
-}
-
-/// What another server has on record about this server's disk.
-#[derive(PartialEq, Eq)]
-enum DiskRecord {
-    Missing,
-    SameDisk,
-    OtherDisk,
 }
 
 /// Returns the servers that responded, each with its view of the cluster.
@@ -122,7 +106,7 @@ impl NewServer<'_> {
 
         // Join a cluster that another server has created from a backup.
         for (server, view) in cluster_members(responses) {
-            if self.is_from_backup(view) && !view.initial_members.contains(&self.me) {
+            if self.backup_of(view).is_some() && !view.initial_members.contains(&self.me) {
                 return NextStep::Join(server);
             }
         }
@@ -133,9 +117,7 @@ impl NewServer<'_> {
 
         // Follow a cluster that has this disk on record. If none of its servers has, then either
         // none has seen this server, or they run an earlier version that does not record disk IDs.
-        if cluster_members(responses)
-            .any(|(_, view)| self.disk_record(view) == DiskRecord::SameDisk)
-        {
+        if cluster_members(responses).any(|(_, view)| self.recorded_disk(view) == Some(self.disk)) {
             return NextStep::Follow;
         }
 
@@ -150,7 +132,7 @@ impl NewServer<'_> {
     fn find_lost_disk(&self, responses: &Responses) -> Option<String> {
         let me = self.me;
         let (server, _) = cluster_members(responses)
-            .find(|(_, view)| self.disk_record(view) == DiskRecord::OtherDisk)?;
+            .find(|(_, view)| self.recorded_disk(view).is_some_and(|disk| disk != self.disk))?;
         Some(format!(
             "{server} has a different disk ID on record for {me}, so {me} has lost its data, \
              possibly including acknowledged writes. Replace it: start a server with a new ID, an \
@@ -163,12 +145,11 @@ impl NewServer<'_> {
     /// backup, or a cluster that was not created from this one.
     fn find_different_data(&self, responses: &Responses) -> Option<String> {
         let me = self.me;
-        let backup_name = self.backup_name?;
-        let with_backup = responders(responses).filter(|(_, view)| self.is_from_backup(view));
-        // Compare only the prefix, because the name gets a suffix when the backup is restored.
-        let (server, _) = with_backup
-            .chain(cluster_members(responses))
-            .find(|(_, view)| !view.cluster.starts_with(backup_name))?;
+        let own_backup = self.backup.as_ref()?;
+        let (server, _) = responders(responses).find(|(_, view)| match self.backup_of(view) {
+            Some(backup) => backup != *own_backup,
+            None => view.created,
+        })?;
         Some(format!(
             "{me} was restored from a backup, but {server} has different data. Either restore the \
              same backup on all servers, each with the same options and an empty data directory, \
@@ -227,9 +208,9 @@ impl NewServer<'_> {
         let has_exclusions = !self.excluded_servers.is_empty();
 
         // If any server has a backup, the first of them restores it.
-        let has_backup = self.backup_name.is_some();
+        let has_backup = self.backup.is_some();
         let mut with_backup: BTreeSet<Server> = responders(responses)
-            .filter(|(_, view)| self.is_from_backup(view))
+            .filter(|(_, view)| self.backup_of(view).is_some())
             .map(|(server, _)| server)
             .collect();
         if has_backup {
@@ -259,20 +240,14 @@ impl NewServer<'_> {
         }
     }
 
-    /// Compares this server's disk with the one that another server has on record for it.
-    fn disk_record(&self, view: &ClusterView) -> DiskRecord {
-        match view.disks.get(&self.me) {
-            None => DiskRecord::Missing,
-            Some(known) if known.disk == self.disk => DiskRecord::SameDisk,
-            Some(_) => DiskRecord::OtherDisk,
-        }
+    /// Returns the disk ID that another server has on record for this one.
+    fn recorded_disk(&self, view: &ClusterView) -> Option<u64> {
+        view.disks.get(&self.me).map(|known| known.disk)
     }
 
-    /// Whether another server has a backup to restore, or a cluster that was created from one. Its
-    /// cluster name then continues after the configured name, as the module comment shows.
-    fn is_from_backup(&self, view: &ClusterView) -> bool {
-        let suffix = view.cluster.strip_prefix(self.cluster);
-        suffix.is_some_and(|suffix| suffix.starts_with(NAME_SEPARATOR))
+    /// Returns the digest of the backup that another server has, or that its cluster comes from.
+    fn backup_of(&self, view: &ClusterView) -> Option<String> {
+        Lineage::parse(&view.cluster, self.cluster)?.backup()
     }
 }
 
@@ -306,7 +281,7 @@ impl Bootstrap {
                 initial_members: &address_book.initial_members,
                 excluded_servers: &excluded,
                 cluster: &self.settings.cluster,
-                backup_name: self.backup_name(),
+                backup: address_book.lineage.backup(),
             };
             let mut step = new_server.decide(&responses);
             if let Some(mismatch) = mismatch
@@ -331,7 +306,11 @@ impl Bootstrap {
                 }
                 // Record the other servers' disks, and then the cluster.
                 NextStep::Create | NextStep::Follow => {
-                    let known_disks = responses.into_values().flatten().flat_map(|view| view.disks);
+                    // Once the cluster exists, only its members know the right disks: a server
+                    // that looks new may have been wiped.
+                    let known_disks = responders(&responses)
+                        .filter(|(_, view)| view.created || step == NextStep::Create)
+                        .flat_map(|(_, view)| view.disks.clone());
                     let result = disks
                         .import_identities(me, known_disks)
                         .and_then(|()| address_book.record_creation());
@@ -351,13 +330,6 @@ impl Bootstrap {
             // connects.
             let _ = timeout(delay, address_book.recheck.notified()).await;
         }
-    }
-
-    /// Returns this server's internal cluster name if it has a backup to restore. Without one, a
-    /// new server uses the configured name.
-    fn backup_name(&self) -> Option<&str> {
-        let internal_name = &self.peers.admission.address_book.cluster;
-        if *internal_name == self.settings.cluster { None } else { Some(internal_name) }
     }
 
     /// Checks whether another server runs a different service.
@@ -420,7 +392,7 @@ pub(crate) async fn create_without(
     if address_book.stage() != Stage::New {
         // Restoring a backup restarts the server, so the client repeats this request. The repeated
         // request succeeds if the cluster comes from a backup and omits the excluded servers.
-        let is_from_backup = address_book.cluster.contains(NAME_SEPARATOR);
+        let is_from_backup = matches!(address_book.lineage, Lineage::Restored { .. });
         let omits_excluded =
             address_book.initial_members.iter().all(|member| !excluded.contains(member));
         if is_from_backup && omits_excluded {
@@ -450,14 +422,9 @@ pub(crate) async fn create_without(
     address_book.recheck.notify_one();
     let mut stage = address_book.watch();
     let creation = stage.wait_for(|stage| *stage != Stage::New);
-    let is_created = timeout(3 * RESPONSE_TIMEOUT, creation).await.is_ok();
+    let created = timeout(3 * RESPONSE_TIMEOUT, creation).await;
     address_book.excluded_servers.borrow_mut().clear();
-
-    if is_created {
-        Ok(())
-    } else {
-        Err(NodeError::Invalid(address_book.wait_reason.borrow().clone()))
-    }
+    created.map(drop).map_err(|_| NodeError::Invalid(address_book.wait_reason.borrow().clone()))
 }
 
 #[cfg(test)]
@@ -507,7 +474,7 @@ mod tests {
             initial_members: &MEMBERS,
             excluded_servers: &excluded,
             cluster: "kv",
-            backup_name: restored,
+            backup: restored.and_then(|name| Lineage::parse(name, "kv")?.backup()),
         };
         new_server.decide(&others.zip(responses).collect())
     }

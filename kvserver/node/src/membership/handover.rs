@@ -42,7 +42,7 @@ impl Members {
             )));
         }
 
-        raft.transfer(to).await.map_err(|error| match error {
+        raft.transfer(to.or(self.successors().next())).await.map_err(|error| match error {
             ChangeError::NotLeader(_) => NodeError::NoLeader,
             error => NodeError::Invalid(error.to_string()),
         })?;
@@ -62,6 +62,16 @@ impl Members {
         timeout(ELECTION_TIMEOUT, election).await.map_err(|_| NodeError::NoLeader)
     }
 
+    /// Returns the other voters, starting with the most complete log. Among equals, the last one to
+    /// respond comes first, because in an idle cluster a server that is down lacks nothing either.
+    fn successors(&self) -> impl Iterator<Item = Server> {
+        let members = self.raft.members();
+        let mut voters = Vec::from_iter(self.raft.heard());
+        voters.retain(|(server, _)| *server != self.settings.me && members.is_voter(*server));
+        voters.sort_by_key(|(_, progress)| (progress.matched, progress.at));
+        voters.into_iter().rev().map(|(server, _)| server)
+    }
+
     /// Whether another server has disk space for writes; `None` if it does not respond.
     async fn has_space(&self, server: Server) -> Option<bool> {
         Some(!self.peers.status(server).await?.disk.nearly_full)
@@ -70,28 +80,14 @@ impl Members {
     /// Transfers leadership to a server that has disk space for writes and is nearly caught up, if
     /// there is one. Called when this leader's disk is nearly full.
     async fn hand_over_for_space(&self) {
-        let raft = &self.raft;
-        let members = self.raft.members();
-        let last_index = raft.state().last_index;
-        let progress = raft.heard();
-        let lag_of = |server: &Server| {
-            last_index.saturating_sub(progress.get(server).map_or(0, |progress| progress.matched))
-        };
-
         // Ask the voters that are nearly caught up, and choose the most up-to-date one with space.
-        let candidates = members
-            .voters()
-            .iter()
-            .filter(|voter| **voter != self.settings.me && lag_of(voter) <= MAX_LAG);
-        let space_checks = candidates.map(|voter| async {
-            if self.has_space(*voter).await == Some(true) { Some(*voter) } else { None }
-        });
-        let Some(to) = join_all(space_checks).await.into_iter().flatten().min_by_key(lag_of) else {
-            return;
-        };
+        let candidates = self.successors().filter(|voter| self.lag_of(*voter) <= MAX_LAG);
+        let space_checks =
+            candidates.map(async |voter| self.has_space(voter).await?.then_some(voter));
+        let Some(to) = join_all(space_checks).await.into_iter().flatten().next() else { return };
 
         tracing::warn!("the disk is nearly full; transferring leadership to {to}");
-        if let Err(error) = raft.transfer(Some(to)).await {
+        if let Err(error) = self.raft.transfer(Some(to)).await {
             tracing::warn!("{to} has not become the leader yet: {error}");
         }
     }
@@ -112,7 +108,8 @@ impl Members {
     /// Transfers leadership before this server stops, so that clients do not have to wait for an
     /// election. Takes at most one election timeout.
     pub(crate) async fn hand_over_before_stop(&self) {
-        if self.raft.state().role == Role::Leader && self.raft.transfer(None).await.is_ok() {
+        let successor = self.successors().next();
+        if self.raft.state().role == Role::Leader && self.raft.transfer(successor).await.is_ok() {
             tracing::info!("transferred leadership");
         }
     }

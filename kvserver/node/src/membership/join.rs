@@ -22,6 +22,7 @@ use kv_cluster::{Cluster, Options, Tls};
 use labrpc::tcp::{self, Connection};
 use labrpc::{End, context};
 use raft::Raft;
+use raft::core::Server;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -55,67 +56,39 @@ pub(crate) async fn fetch_cluster_info(
         StartError::Join(format!("cannot join cluster `{}`: {reason}", settings.cluster))
     };
 
-    loop {
-        let error = match first_response(settings, &tls).await {
-            Ok(ClusterInfo { view, .. })
-                if view.disks.get(&settings.me).is_some_and(|known| known.disk != disk) =>
-            {
-                let me = settings.me;
-                return Err(join_error(format!(
-                    "ID {me} has already been used with a different disk. Give this server an ID \
-                     that has never been used in this cluster. To replace the old server, also \
-                     pass `--cluster-replace {me}`. If server names are zero-based, as in a \
-                     StatefulSet, `cluster.nodes` must contain the first name, for example kv-0"
-                )));
+    // Find a member. Other servers respond too, if they are joining or have lost their data.
+    let ClusterInfo { view, service } = 'search: loop {
+        let mut problems = Vec::new();
+        for address in &settings.join {
+            match query(settings, &tls, address).await {
+                Ok(info) if info.view.created => break 'search info,
+                Ok(_) => problems.push(format!("{address}: it does not belong to a cluster yet")),
+                Err(error) => problems.push(format!("{address}: {error}")),
             }
-            Ok(ClusterInfo { view, service }) if view.created => {
-                let first_member = view.initial_members.iter().min();
-                let first_disk = first_member
-                    .and_then(|member| view.disks.get(member))
-                    .map(|identity| identity.disk);
-                return Ok(InitialCluster {
-                    initial_members: view.initial_members,
-                    addresses: view.addresses,
-                    cluster: view.cluster,
-                    service,
-                    first_disk,
-                });
-            }
-            Ok(_) => "it has not been created yet; its servers are still waiting for each other"
-                .to_owned(),
-            Err(reason) => reason.to_string(),
-        };
-
+        }
         if Instant::now() >= deadline {
-            return Err(join_error(error));
+            return Err(join_error(problems.join("; ")));
         }
         tokio::time::sleep(RETRY_DELAY).await;
-    }
-}
+    };
 
-/// Why no server has described the cluster.
-#[derive(Debug, thiserror::Error)]
-enum DiscoveryError {
-    #[error("no address was given")]
-    NoAddress,
-    /// The last address that was tried, and its error.
-    #[error("{0}: {1}")]
-    Failed(String, QueryError),
-}
-
-/// Returns the cluster information and service from the first server that responds.
-async fn first_response(
-    settings: &Settings,
-    tls: &Option<Tls>,
-) -> Result<ClusterInfo, DiscoveryError> {
-    let mut last_error = DiscoveryError::NoAddress;
-    for address in &settings.join {
-        match query(settings, tls, address).await {
-            Ok(response) => return Ok(response),
-            Err(error) => last_error = DiscoveryError::Failed(address.clone(), error),
-        }
+    let me = settings.me;
+    let disk_of = |server: &Server| view.disks.get(server).map(|identity| identity.disk);
+    if disk_of(&me).is_some_and(|known| known != disk) {
+        return Err(join_error(format!(
+            "ID {me} has already been used with a different disk. Give this server an ID that has \
+             never been used in this cluster. To replace the old server, also pass \
+             `--cluster-replace {me}`. If server names are zero-based, as in a StatefulSet, \
+             `cluster.nodes` must contain the first name, for example kv-0"
+        )));
     }
-    Err(last_error)
+    Ok(InitialCluster {
+        first_disk: view.initial_members.iter().min().and_then(disk_of),
+        initial_members: view.initial_members,
+        addresses: view.addresses,
+        cluster: view.cluster,
+        service,
+    })
 }
 
 /// Asks the server at `address` what it knows about its cluster, and which service it runs.
@@ -156,12 +129,12 @@ pub(crate) async fn join(settings: Rc<Settings>, peers: Rc<Peers>) {
         .await;
     request_membership(&settings, &peers.admission, &peers.raft).await;
     // A learner is added before it has caught up. Until its own log lists it, it would take itself
-    // for a removed member.
-    while !peers.raft.members().all().contains(&settings.me) {
+    // for a removed member. If it really is removed meanwhile, the log never will.
+    while !peers.raft.members().all().contains(&settings.me) && !address_book.is_delisted() {
         tokio::time::sleep(RETRY_DELAY).await;
     }
-    let is_learner = peers.raft.members().learners().contains(&settings.me);
-    tracing::info!("joined the cluster{}", if is_learner { "" } else { " as a voter" });
+    let is_voter = peers.raft.members().is_voter(settings.me);
+    tracing::info!("joined the cluster{}", if is_voter { " as a voter" } else { "" });
 
     // Delete the marker and any backup. Try both, and report the first failure.
     let marker_result = address_book.finish_joining();

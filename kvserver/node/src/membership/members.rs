@@ -13,9 +13,10 @@
 //! - A change starts only if the healthy, reachable servers form a majority both before and after
 //!   it.
 //! - A server is not added at the address of a member, unless it replaces that member.
-//! - A change does not start if the new server's memory quota would stop the cluster's writes.
+//! - A server is neither added nor promoted if its memory quota would stop the cluster's writes.
 //! - The other servers know a new server's address before it becomes a member.
 
+use crate::error::invalid;
 use crate::membership::announcements::Announcements;
 use crate::membership::permits::Permits;
 use crate::peers::address_book::{AddressBook, AddressRestriction, Gossip};
@@ -30,7 +31,7 @@ use kv_cluster::protocol::{Disk, NodeError};
 use kv_cluster::tolerance::ClusterHealth;
 use labrpc::{context, system};
 use raft::Raft;
-use raft::core::{ChangeError, Membership, Role, Server, Term};
+use raft::core::{ChangeError, Index, Membership, NotLeader, Role, Server, Term};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -43,6 +44,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The delay between attempts to reach a new server.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The number of election timeouts without progress after which a new server is given up.
+const MAX_STALLED_TIMEOUTS: u32 = 10;
 /// How long the outcome of a change is kept for retries.
 const OUTCOME_TTL: Duration = Duration::from_secs(5);
 /// The maximum number of entries by which a server can lag and still count as up to date, because
@@ -168,13 +171,12 @@ impl Members {
 
         // Check the address of a new server, and tell the others about it.
         if !members.all().contains(&server) {
-            let known_address = address
-                .clone()
-                .or_else(|| self.address_book.entry(server).map(|entry| entry.address));
+            let known_address = self.address_book.entry(server).map(|entry| entry.address);
+            let Some(address) = address.or(known_address) else {
+                return Err(invalid(format!("the address of {server} is unknown; specify it")));
+            };
             let remaining = members.all().into_iter().filter(|member| Some(*member) != replaces);
-            if let Some(address) = known_address
-                && let Some(old_member) = self.address_book.server_at(&address, remaining).await
-            {
+            if let Some(old_member) = self.address_book.server_at(&address, remaining).await {
                 return Err(NodeError::Invalid(format!(
                     "cannot add {server}: {address} is the address of the member {old_member}. If \
                      that machine was reinstalled, restart {server} with `--cluster-replace \
@@ -192,12 +194,15 @@ impl Members {
         let mut learners = retained.learners().clone();
         if stays_learner {
             learners.insert(server);
-            return self.change_members(&members, retained.with_learners(learners)).await;
+        } else {
+            voters.insert(server);
         }
-        voters.insert(server);
-        learners.remove(&server);
         self.change_members(&members, Membership::of(voters).with_learners(learners)).await?;
-        self.forget_announcements(server).await
+
+        if let Some(replaced) = replaces {
+            self.forget_announcements(replaced).await?;
+        }
+        if stays_learner { Ok(()) } else { self.forget_announcements(server).await }
     }
 
     /// Removes a server from the cluster.
@@ -225,7 +230,7 @@ impl Members {
         }
 
         self.change_members(&members, self.members_without(&members, Some(server))).await?;
-        if server == self.settings.me { Ok(()) } else { self.forget_announcements(server).await }
+        self.forget_announcements(server).await
     }
 
     /// Returns the voters and the announced learners, except for one server. Other learners belong
@@ -255,9 +260,9 @@ impl Members {
     }
 
     /// Deletes the announcements about a server that has become a voter or has left. Only the store
-    /// has announcements.
+    /// has announcements, and a leader that has left can no longer write.
     async fn forget_announcements(&self, server: Server) -> Result<(), NodeError> {
-        if self.router.store().is_err() {
+        if self.router.store().is_err() || server == self.settings.me {
             return Ok(());
         }
         let remove_announcements = |announcements: &mut Announcements| {
@@ -269,11 +274,7 @@ impl Members {
     }
 
     /// Checks that a new server is reachable and suitable, and sends its address to all the others.
-    async fn introduce_new_server(
-        &self,
-        server: Server,
-        address: Option<String>,
-    ) -> Result<(), NodeError> {
+    async fn introduce_new_server(&self, server: Server, address: String) -> Result<(), NodeError> {
         let Ok(new_peer) = self.peers.get(server) else {
             return Err(NodeError::Invalid(format!(
                 "invalid server {server}; IDs are numbers from 1 to 255"
@@ -281,16 +282,8 @@ impl Members {
         };
 
         let address_book = &self.address_book;
-        let Some(new_address) =
-            address.clone().or_else(|| address_book.entry(server).map(|entry| entry.address))
-        else {
-            return Err(NodeError::Invalid(format!(
-                "the address of {server} is unknown; specify it"
-            )));
-        };
-
         let NewServerInfo { gossip: peer_gossip, service } =
-            self.wait_for_new_server(server, new_peer, &new_address).await?;
+            self.wait_for_new_server(server, new_peer, &address).await?;
         let own_service = address_book.service;
         if service != own_service {
             return Err(NodeError::Invalid(format!(
@@ -300,7 +293,7 @@ impl Members {
         }
         self.router.check_new_quota(server)?;
 
-        address_book.adopt_address(server, new_address);
+        address_book.adopt_address(server, address);
         merge_gossip(&self.peers.admission, peer_gossip);
         self.peers.gossip_to_all().await;
         Ok(())
@@ -413,7 +406,10 @@ impl Members {
         outcome: watch::Sender<Option<Result<(), ChangeError>>>,
     ) {
         let voters = target.voters();
-        let result = self.raft.change(target.clone()).await;
+        let result = match voters.difference(old.voters()).next() {
+            Some(server) => self.add_voter(*server, &old, &target).await,
+            None => self.raft.change(target.clone()).await,
+        };
         match &result {
             Ok(()) => {
                 tracing::info!("cluster members are now {}", format_servers(voters));
@@ -438,8 +434,54 @@ impl Members {
         self.peers.gossip_to_all().await;
 
         sleep(OUTCOME_TTL).await;
-        // Forget this change, unless one with another target has replaced it.
-        self.last_change.borrow_mut().take_if(|change| change.target == target);
+        // Forget this change, unless a later one has replaced it.
+        let outcome = outcome.subscribe();
+        self.last_change.borrow_mut().take_if(|change| change.outcome.same_channel(&outcome));
+    }
+
+    /// Makes a change in which `server` becomes a voter. Raft could do that in one call, but would
+    /// promote the server even if the data has outgrown its quota by the time it has caught up.
+    async fn add_voter(
+        &self,
+        server: Server,
+        old: &Membership,
+        target: &Membership,
+    ) -> Result<(), ChangeError> {
+        let term = self.raft.state().term;
+        let learners = old.learners().iter().copied().chain([server]);
+        self.raft.change(old.clone().with_learners(learners)).await?;
+
+        let result = match self.wait_for_catch_up(server, term).await {
+            // The request is then repeated, and refused with the reason.
+            Ok(()) if self.router.check_new_quota(server).is_err() => Err(ChangeError::Busy),
+            Ok(()) => self.raft.change(target.clone()).await,
+            Err(error) => Err(error),
+        };
+        if matches!(result, Err(ChangeError::Busy | ChangeError::Behind { .. })) {
+            self.raft.change(old.clone()).await?;
+        }
+        result
+    }
+
+    /// Waits until a learner has the entries that exist now. Fails once `term` is over, because
+    /// another leader may have changed the members.
+    async fn wait_for_catch_up(&self, server: Server, term: Term) -> Result<(), ChangeError> {
+        let goal = self.raft.state().last_index;
+        let mut progress_at = Instant::now();
+        while self.raft.get_state() == (term, true) {
+            let matched = self.matched(server);
+            if matched >= goal {
+                return Ok(());
+            }
+            if progress_at.elapsed() > MAX_STALLED_TIMEOUTS * self.settings.election_timeout {
+                return Err(ChangeError::Behind { server });
+            }
+            sleep(self.settings.heartbeat).await;
+            if self.matched(server) > matched {
+                progress_at = Instant::now();
+            }
+        }
+        Err(ChangeError::NotLeader(NotLeader { leader: None }))
     }
 
     /// Measures how many server failures the cluster can tolerate, while this server is the leader.
@@ -466,11 +508,17 @@ impl Members {
         let servers = members.all().union(new_voters).copied().collect::<Vec<_>>();
         let HealthReport { health, problems } = self.check_health(servers).await;
 
-        if !has_majority(members.voters(), &health) {
-            return Err(no_majority_error("the members are", members.voters(), &problems));
-        }
-        if !has_majority(new_voters, &health) {
-            return Err(no_majority_error("the members would be", new_voters, &problems));
+        for (verb, voters) in [("are", members.voters()), ("would be", new_voters)] {
+            if !Membership::of(voters.iter().copied()).is_quorum(&health.up) {
+                let reasons: Vec<_> =
+                    voters.iter().filter_map(|voter| problems.get(voter).cloned()).collect();
+                return Err(NodeError::Invalid(format!(
+                    "the members {verb} {}, but {}, so there would be no working majority. Bring \
+                     the missing servers back first, or replace them",
+                    format_servers(voters),
+                    reasons.join(", and ")
+                )));
+            }
         }
         Ok(())
     }
@@ -520,15 +568,22 @@ impl Members {
         if free_bytes < Disk::MIN_FREE_BYTES {
             return Some(format!("{server} is out of disk space"));
         }
-        let raft = &self.raft;
         // Only another voter's lag counts: Raft itself waits until new servers are up to date.
-        let is_other_voter = server != self.settings.me && raft.members().is_voter(server);
-        let matched = raft.heard().get(&server).map_or(0, |progress| progress.matched);
-        let lag = raft.state().last_index.saturating_sub(matched);
+        let is_other_voter = server != self.settings.me && self.raft.members().is_voter(server);
+        let lag = self.lag_of(server);
         if is_other_voter && lag > MAX_LAG {
             return Some(format!("{server} is {lag} entries behind"));
         }
         None
+    }
+
+    fn matched(&self, server: Server) -> Index {
+        self.raft.heard().get(&server).map_or(0, |progress| progress.matched)
+    }
+
+    /// Returns how many of this leader's entries a server has not acknowledged.
+    pub(super) fn lag_of(&self, server: Server) -> u64 {
+        self.raft.state().last_index.saturating_sub(self.matched(server))
     }
 
     /// Whether a server was heard from recently.
@@ -585,25 +640,4 @@ impl Members {
             }
         }
     }
-}
-
-/// Whether a majority of these voters is healthy.
-fn has_majority(voters: &BTreeSet<Server>, health: &ClusterHealth) -> bool {
-    Membership::of(voters.iter().copied()).is_quorum(&health.up)
-}
-
-/// Returns the error for voters without a healthy majority, with the problem of each. The message
-/// starts with `introduction` and the list of voters.
-fn no_majority_error(
-    introduction: &str,
-    voters: &BTreeSet<Server>,
-    problems: &BTreeMap<Server, String>,
-) -> NodeError {
-    let reasons: Vec<_> = voters.iter().filter_map(|voter| problems.get(voter).cloned()).collect();
-    NodeError::Invalid(format!(
-        "{introduction} {}, but {}, so there would be no working majority. Bring the missing \
-         servers back first, or replace them",
-        format_servers(voters),
-        reasons.join(", and ")
-    ))
 }

@@ -19,13 +19,12 @@
 //! servers run the new version; upgrading the last server would then rule out a downgrade before
 //! the new version has proven itself.
 
+use crate::lineage::Lineage;
 use crate::peers::address_book::{NextStart, Stage};
 use crate::peers::admission::Admission;
 use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
 use crate::replication::{Entry, StoreMachine, migration_entry};
 use crate::settings::{Service, Settings};
-use crate::storage::cluster_files::{StoredCluster, write_cluster};
-use crate::storage::directory::DataDir;
 use crate::storage::disk_machine::FIRST_REVISION;
 use futures::future::join_all;
 use kv_cluster::describe_rpc_error;
@@ -36,7 +35,6 @@ use kvserver::Machine;
 use labrpc::context;
 use raft::core::{Index, Server};
 use std::cell::Cell;
-use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -49,19 +47,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a server keeps running after it learns that the migration entry is committed, so that
 /// the other servers find out too and clients get their responses.
 const GRACE_PERIOD: Duration = Duration::from_millis(200);
-
-/// Records that this server runs the store from now on. `stored_cluster` is `None` if the data
-/// directory has no cluster information yet.
-pub(crate) fn record_migration(
-    dir: &DataDir,
-    stored_cluster: Option<StoredCluster>,
-) -> io::Result<()> {
-    tracing::info!(
-        "migrating to the store; earlier versions will not be able to use this data directory"
-    );
-    let Some(cluster) = stored_cluster else { return Ok(()) };
-    write_cluster(dir, &cluster.initial_members, Service::Store, None)
-}
 
 /// Returns the reason, if any, why this server cannot migrate to the store.
 pub(crate) fn migration_blocker(settings: &Settings) -> Option<String> {
@@ -141,17 +126,14 @@ impl Migration {
 
         // A cluster created from another cluster's data must not reuse revisions that the original
         // may have used.
-        let revision = if address_book.cluster == settings.cluster {
+        let revision = if address_book.lineage == Lineage::Original {
             FIRST_REVISION
         } else {
             let since_epoch = labrpc::system::unix_time();
             Revision::try_from(since_epoch.as_micros()).unwrap_or(FIRST_REVISION)
         };
-        self.peers
-            .raft
-            .propose(migration_entry(revision))
-            .await
-            .map_err(|_| NodeError::NoLeader)?;
+        let proposal = self.peers.raft.propose(migration_entry(revision));
+        proposal.await.map_err(|_| NodeError::NoLeader)?;
         Ok(false)
     }
 

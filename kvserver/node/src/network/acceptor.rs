@@ -10,10 +10,12 @@
 //! - A caller that expects a different cluster or server is refused with an explanation.
 //! - With TLS, a caller without a certificate learns nothing unless its password, token or join
 //!   token is valid.
-//! - With TLS, no request from another server is read once it has been removed.
+//! - With TLS, no request from another server is read once it has been removed, or once the
+//!   connection's key has been replaced.
 
 use crate::access::session::ClientVersion;
 use crate::access::usage::Usage;
+use crate::lineage::Lineage;
 use crate::network::clients::{Clients, ConnectionHandler};
 use crate::network::connection_limit::Slot;
 use crate::peers::address_book::Stage;
@@ -129,11 +131,12 @@ impl Acceptor {
             && !is_this_cluster(expected)
         {
             let name = &address_book.cluster;
-            if name.starts_with(cluster.as_str()) && expected.starts_with(cluster.as_str()) {
+            if Lineage::parse(expected, cluster).is_some() {
+                let is_original = address_book.lineage == Lineage::Original;
+                let (new, other) = if is_original { (expected, name) } else { (name, expected) };
                 return Some(format!(
-                    "cluster `{name}` was created from a single member of `{expected}` and is now \
-                     a separate cluster. To join `{name}`, a member of `{expected}` needs an empty \
-                     data directory and `--cluster-join`"
+                    "`{new}` is now a separate cluster from `{other}`. To join `{new}`, a server \
+                     needs an empty data directory and `--cluster-join`"
                 ));
             }
             return Some(format!(
@@ -244,16 +247,9 @@ impl Acceptor {
             tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket, address, &slot.usage)).await;
         let admitted =
             admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
-        let Some(AdmittedConnection {
-            mut stream,
-            hello,
-            certificate,
-            peer_status,
-            client_handler,
-        }) = admitted
-        else {
-            return Ok(());
-        };
+        let Some(admitted) = admitted else { return Ok(()) };
+        let AdmittedConnection { mut stream, hello, certificate, peer_status, client_handler } =
+            admitted;
 
         // The cluster's servers have reserved file descriptors, so the limit does not apply to them.
         match hello.from {
@@ -271,13 +267,15 @@ impl Acceptor {
             return result.await.unwrap_or(Ok(()));
         }
 
-        // Count another server's traffic. With TLS, stop reading from it once it has been removed.
+        // Count another server's traffic. With TLS, stop reading once it has lost its rights.
         if let Some(server) = hello.from.server() {
             stream = Box::new(CountingStream { stream, traffic: self.metrics.etcd.peer(server) });
-            if self.admission.tls.is_some() {
+            if let Some(key) = certificate.as_ref().map(PeerCertificate::key) {
                 let admission = self.admission.clone();
-                stream =
-                    RevocableStream::wrap(stream, REMOVAL_GRACE, move || admission.is_peer(server));
+                stream = RevocableStream::wrap(stream, REMOVAL_GRACE, move || {
+                    admission.is_peer(server)
+                        && admission.roster.key(server).is_none_or(|current| current == key)
+                });
             }
         }
 
@@ -377,41 +375,27 @@ impl Acceptor {
             }
         };
 
-        // Welcome a client that asks for an ID with a reservation, if this server is ready.
-        if wants_client_id
-            && let Some((reservation, handler)) =
-                self.services.clients.reserve(client.clone(), &extension, usage)
+        // Welcome the caller. A client that asks for an ID gets one, if this server is ready.
+        let clients = &self.services.clients;
+        let (extension, client_handler) = if let Some(server) = hello.from.server() {
+            self.record_contact(server, &hello, certificate.as_ref());
+            (self.admission.extension_for(hello.from), None)
+        } else if wants_client_id
+            && let Some((reservation, handler)) = clients.reserve(client.clone(), &extension, usage)
         {
-            let reply = Reply { answer: Ok(self.welcome()), extension: reservation };
-            handshake::reply(&mut *stream, reply).await?;
-            return Ok(Some(AdmittedConnection {
-                stream,
-                hello,
-                certificate,
-                peer_status,
-                client_handler: Some(handler),
-            }));
-        }
-
-        // Welcome any other caller.
-        self.record_contact(&hello, certificate.as_ref());
-        let answer = Ok(self.welcome());
-        let reply = Reply { answer, extension: self.admission.extension_for(hello.from) };
-        handshake::reply(&mut *stream, reply).await?;
-
-        let client_handler = if let Some(server) = hello.from.server() {
-            self.last_refusals.borrow_mut().remove(&server);
-            None
+            (reservation, Some(handler))
         } else {
-            Some(self.services.clients.handler(client, version, hello.purpose, usage))
+            let handler = clients.handler(client, version, hello.purpose, usage);
+            (self.admission.extension_for(hello.from), Some(handler))
         };
+        handshake::reply(&mut *stream, Reply { answer: Ok(self.welcome()), extension }).await?;
         Ok(Some(AdmittedConnection { stream, hello, certificate, peer_status, client_handler }))
     }
 
     /// Records the key of a server that has been accepted, and that it has contacted this one.
-    fn record_contact(&self, hello: &Hello, certificate: Option<&PeerCertificate>) {
+    fn record_contact(&self, server: Server, hello: &Hello, certificate: Option<&PeerCertificate>) {
+        self.last_refusals.borrow_mut().remove(&server);
         if let Some(certificate) = certificate
-            && let Node::Server(server) = hello.from
             && hello.purpose != Purpose::Control
         {
             self.admission.roster.set_key(server, &certificate.key());

@@ -122,7 +122,8 @@ fn run_once(
 
     let server = serve(process, opened, trace.clone(), channels, startup_sender);
     let result = real::run(server).map_err(failed_to("start the server's thread"))?;
-    if let Some(trace) = trace {
+    // A failed trace has been logged. It must neither prevent a restart nor hide another error.
+    if let (Some(trace), Ok(false)) = (trace, &result) {
         trace.finish().map_err(failed_to("write the trace"))?;
     }
     result

@@ -95,10 +95,7 @@ impl TraceFiles {
 
     /// Returns the failure that has ended the trace early, if any.
     pub(crate) fn finish(&self) -> io::Result<()> {
-        match self.writer.borrow_mut().error.take() {
-            Some(error) => Err(error),
-            None => Ok(()),
-        }
+        self.writer.borrow_mut().error.take().map_or(Ok(()), Err)
     }
 }
 

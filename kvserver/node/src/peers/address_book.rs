@@ -15,6 +15,7 @@
 //! Rejected: having every server announce its address at every start, because with NAT, different
 //! peers reach a server at different addresses.
 
+use crate::lineage::Lineage;
 use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{
@@ -22,7 +23,7 @@ use crate::storage::cluster_files::{
 };
 use crate::storage::directory::DataDir;
 use crate::storage::member_file::MemberFile;
-use crate::storage::stored_backup::{NAME_SEPARATOR, stored_backup};
+use crate::storage::stored_backup::stored_backup;
 use futures::future::join_all;
 use labrpc::system;
 use raft::Raft;
@@ -118,9 +119,9 @@ pub(crate) struct AddressBook {
     me: Server,
     /// The files to create when this server first accepts another one.
     pending_member_files: Cell<Vec<MemberFile>>,
-    /// The cluster name that the servers use internally. It differs from the configured name if the
-    /// cluster was restored or recovered, to distinguish it from the original cluster.
+    /// The cluster name that the servers use internally. It contains the `lineage`.
     pub(crate) cluster: String,
+    pub(crate) lineage: Lineage,
     /// The initial members of the cluster.
     pub(crate) initial_members: Vec<Server>,
     pub(crate) service: Service,
@@ -134,6 +135,8 @@ pub(crate) struct AddressBook {
     candidates: RefCell<BTreeMap<Server, String>>,
     /// The highest log index at which another server reported that this server is not a member.
     removed_at: Cell<Index>,
+    /// The highest log index at which another server reported that it is one.
+    listed_at: Cell<Option<Index>>,
     stage: watch::Sender<Stage>,
     /// What a server without a cluster is waiting for.
     pub(crate) wait_reason: RefCell<String>,
@@ -224,14 +227,20 @@ impl AddressBook {
         }
 
         // Determine the internal name, if the cluster was restored or recovered.
-        let internal_name = match new_name.cloned().or(dir.read(NAME_FILE)?) {
-            Some(name) => Some(name.trim_end().to_owned()),
-            None => stored_backup(dir)?
-                .map(|digest| format!("{}{NAME_SEPARATOR}{digest}", settings.cluster)),
+        let cluster = match (new_name.cloned().or(dir.read(NAME_FILE)?), stored_backup(dir)?) {
+            (Some(name), _) => name.trim_end().to_owned(),
+            (None, Some(digest)) => Lineage::Backup { digest }.new_name(settings),
+            (None, None) => Lineage::Original.new_name(settings),
         };
+        let lineage = Lineage::parse(&cluster, &settings.cluster)
+            .ok_or_else(|| dir.invalid_line_error(NAME_FILE, &cluster))?;
 
-        // Stored addresses take precedence over those from `initial` and the settings.
+        // Stored addresses take precedence over those from `initial` and the settings. Until the
+        // server has a cluster, they only repeat earlier settings, which may have been wrong.
         let mut addresses = read_addresses(dir)?;
+        if stage == Stage::New || initial.is_some() {
+            addresses.retain(|server, _| *server == me);
+        }
         let newly_listed = settings
             .members
             .keys()
@@ -251,7 +260,8 @@ impl AddressBook {
             dir: dir.clone(),
             me,
             pending_member_files: Cell::new(MemberFile::all(settings)),
-            cluster: internal_name.unwrap_or_else(|| settings.cluster.clone()),
+            cluster,
+            lineage,
             initial_members,
             service,
             addresses: addresses.into(),
@@ -259,6 +269,7 @@ impl AddressBook {
             new_servers: newly_listed,
             candidates: RefCell::default(),
             removed_at: Cell::new(0),
+            listed_at: Cell::new(None),
             stage: watch::Sender::new(stage),
             wait_reason: RefCell::new("the other servers have not responded yet".to_owned()),
             excluded_servers: RefCell::default(),
@@ -388,10 +399,7 @@ impl AddressBook {
         if let Some(address) = self.candidates.borrow().get(&server) {
             return vec![address.clone()];
         }
-        let mut addresses = Vec::new();
-        if let Some(entry) = self.entry(server) {
-            addresses.push(entry.address);
-        }
+        let mut addresses = Vec::from_iter(self.entry(server).map(|entry| entry.address));
         if let Some(configured) = self.configured_addresses.get(&server)
             && !addresses.contains(configured)
         {
@@ -451,11 +459,18 @@ impl AddressBook {
             }
         }
 
-        if !gossip.members.contains(&self.me) {
+        if gossip.members.contains(&self.me) {
+            self.listed_at.set(self.listed_at.get().max(Some(gossip.index)));
+        } else {
             self.removed_at.set(self.removed_at.get().max(gossip.index));
         }
 
         if *self.addresses.borrow() == before { Ok(()) } else { self.save() }
+    }
+
+    /// Whether the others have listed this server as a member, and no longer do.
+    pub(crate) fn is_delisted(&self) -> bool {
+        self.listed_at.get().is_some_and(|index| index < self.removed_at.get())
     }
 
     /// Updates whether this server has been removed, according to its own log and to the gossip of

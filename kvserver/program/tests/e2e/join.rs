@@ -173,8 +173,10 @@ fn the_first_server_creates_its_cluster_only_once() {
         assert!(error.contains("there is nothing to recover"), "{error}");
         machine.assert_data_is_missed(&[]);
     }
-    fs::remove_file(data.join("origin")).expect("the file exists");
-    machine.assert_data_is_missed(&[]);
+    for name in ["origin", "places"] {
+        fs::remove_file(data.join(name)).expect("the file exists");
+        machine.assert_data_is_missed(&[]);
+    }
     fs::remove_dir_all(&data).expect("the directory exists");
     machine.assert_data_is_missed(&[]);
     machine.assert_data_is_missed(&["--security-auto"]);

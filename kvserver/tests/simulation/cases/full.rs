@@ -24,6 +24,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, deleted_keys_do_not_keep_the_store_full),
     case!(3, the_quota_of_a_member_counts_while_it_is_down),
     case!(2, a_server_with_too_small_a_quota_joins_only_after_it_is_raised),
+    case!(1, a_server_that_is_outgrown_while_it_catches_up_is_not_promoted),
     case!(2, a_full_cluster_accepts_a_server_with_the_same_quota),
     case!(1, the_quota_of_a_learner_does_not_stop_writes),
     case!(3, newer_commands_work_while_a_member_is_down),
@@ -131,6 +132,24 @@ async fn a_server_with_too_small_a_quota_joins_only_after_it_is_raised(servers: 
     }
     servers.add(3, |settings| settings.memory_quota = Some(1 << 20)).await;
     servers.wait_for_voters(1, 3).await;
+}
+
+async fn a_server_that_is_outgrown_while_it_catches_up_is_not_promoted(servers: &Servers) {
+    servers.start_all(|settings| settings.max_entries = 1).await;
+    for _ in 0..200 {
+        write(servers, "a", 1).await.expect("there is no quota");
+    }
+    let slow_link = labrpc_sim::Link::reliable().with_fixed_delay(20);
+    servers.world.sim.link(Server(1).into(), Server(2).into(), |link| *link = slow_link);
+    servers.add(2, |settings| settings.memory_quota = Some(100_000)).await;
+    servers.wait_for_status(|status| status.changing).await;
+    write(servers, "large", 200_000).await.expect("s2 does not vote");
+    sleep(Duration::from_secs(15)).await;
+    write(servers, "a", 1).await.expect("s2 does not vote");
+    servers.wait_for_members(&[1]).await;
+
+    repair(servers).await;
+    servers.wait_for_members(&[1, 2]).await;
 }
 
 async fn a_full_cluster_accepts_a_server_with_the_same_quota(servers: &Servers) {

@@ -11,9 +11,17 @@ use kvclient::protocol::Server;
 use labrpc::context;
 use raft_wal::Folder;
 use scenario::Scenario;
+use std::time::Duration;
+use tokio::time::sleep;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_majority_without_data_does_not_create_a_new_cluster),
+    case!(1, a_server_that_has_lost_its_log_does_not_start),
+    case!(1, a_server_starts_only_once_a_lost_file_is_back),
+    case!(3, a_late_member_does_not_vouch_for_a_wiped_one),
+    case!(3, a_replacement_joins_although_the_first_address_has_lost_its_data),
+    case!(2, an_address_can_be_corrected_until_the_cluster_exists),
+    case!(1, a_similar_name_is_another_cluster),
     case!(3, new_servers_join_an_existing_cluster_instead_of_creating_one),
     case!(3, a_cluster_can_be_created_without_an_excluded_server),
     case!(3, the_last_server_becomes_a_cluster_that_refuses_the_old_servers),
@@ -48,6 +56,85 @@ async fn a_majority_without_data_does_not_create_a_new_cluster(servers: &Servers
         );
     }
     assert_eq!(servers.read(1, "k", Consistency::Stale).await.as_deref(), Ok("x"));
+}
+
+async fn a_server_that_has_lost_its_log_does_not_start(servers: &Servers) {
+    servers.start().await;
+    servers.stop(1).await;
+    for (name, text) in [("members", "s1\nstore\n"), ("members", "s1, s2\n"), ("origin", "")] {
+        servers.wipe(&[1]);
+        servers.write_file(1, name, text);
+        // A refused start must not hide the loss from the next one.
+        for _ in 0..2 {
+            assert_fails_with(servers.try_start(1, servers.settings(1)).await, "log is missing");
+        }
+    }
+}
+
+async fn a_server_starts_only_once_a_lost_file_is_back(servers: &Servers) {
+    servers.disable_judge();
+    servers.start().await;
+    let settings = servers.settings(1);
+    servers.add(2, |_| {}).await;
+    servers.wait_for_members(&[1, 2]).await;
+    servers.put("k").await;
+    for name in ["places", "members"] {
+        servers.stop(1).await;
+        servers.disk(1).remove(name).expect("the file exists");
+        assert_fails_with(servers.try_start(1, settings.clone()).await, name);
+        servers.write_file(1, name, &servers.read_file(2, name));
+        servers.try_start(1, settings.clone()).await.expect("the file is back");
+        servers.put(name).await;
+        servers.wait_for_key(1, "k").await;
+    }
+    servers.stop(2).await;
+    servers.write_file(2, "recovered", "");
+    assert_fails_with(servers.try_start(2, servers.settings(2)).await, "recovered");
+}
+
+async fn a_late_member_does_not_vouch_for_a_wiped_one(servers: &Servers) {
+    for server in 1..=2 {
+        servers.restart(server, |_| {}).await;
+    }
+    let created = servers.node(1).bootstrap(context(), vec![Server(3)]).await;
+    assert_eq!(created.expect("s1 is running"), Ok(()));
+    servers.put("k").await;
+    servers.stop(1).await;
+    servers.wipe(&[1]);
+    servers.restart(1, |_| {}).await;
+    servers.restart(3, |_| {}).await;
+    servers.wait_for_key(3, "k").await;
+    servers.stop(2).await;
+    servers.wait_for_problem(1, "s3 has a different disk ID on record for s1").await;
+}
+
+async fn a_replacement_joins_although_the_first_address_has_lost_its_data(servers: &Servers) {
+    servers.start().await;
+    servers.stop(1).await;
+    servers.wipe(&[1]);
+    servers.restart(1, |_| {}).await;
+    servers.add(4, |settings| settings.replaces = Some(Server(1))).await;
+    servers.wait_for_members(&[2, 3, 4]).await;
+}
+
+async fn an_address_can_be_corrected_until_the_cluster_exists(servers: &Servers) {
+    let misspell = |settings: &mut Settings| {
+        settings.members.insert(Server(2), "misspelt:7001".to_owned());
+    };
+    servers.restart(1, misspell).await;
+    servers.stop(1).await;
+    servers.start().await;
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(servers.status(1).await.members[1].address, servers.address(2));
+}
+
+async fn a_similar_name_is_another_cluster(servers: &Servers) {
+    servers.start().await;
+    for name in ["test2", "test-staging"] {
+        servers.wipe(&[2]);
+        let settings = Settings { cluster: name.to_owned(), ..crate::world::settings(2, 1) };
+        assert_fails_with(servers.try_start(2, settings).await, "check the address");
+    }
 }
 
 async fn new_servers_join_an_existing_cluster_instead_of_creating_one(servers: &Servers) {
@@ -125,6 +212,7 @@ async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers:
     let response = node.join(context(), Server(2), Some(servers.address(2)), None).await;
     let message = format!("{:?}", response.expect("the server is running"));
     assert!(message.contains("is now a separate cluster"), "{message}");
+    assert!(message.contains("To join `test, recovered from s1"), "{message}");
     // With an empty data directory, it counts as a new server.
     servers.stop(2).await;
     servers.wipe(&[2]);

@@ -4,12 +4,13 @@ use super::servers::assert_fails_with;
 use super::{Servers, wait_until};
 use crate::certificates::Certificates;
 use futures::future::join_all;
-use kv_cluster::protocol::NodeError;
+use kv_cluster::protocol::{Disk, NodeError};
 use kv_cluster::{Cluster, Files, Options, Tls};
 use kv_node::Settings;
 use kvclient::protocol::Server;
 use labrpc::context;
 use scenario::Scenario;
+use serde_json::json;
 use std::fs;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -18,6 +19,9 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, a_server_that_lost_its_disk_is_replaced_by_a_new_one),
     case!(3, snapshots_contain_the_members),
     case!(3, a_removed_leader_steps_down_and_reports_its_removal),
+    case!(1, a_learner_learns_of_its_removal_before_it_has_caught_up),
+    case!(1, a_replaced_learner_is_no_longer_listed),
+    case!(5, an_idle_leader_hands_over_to_a_running_server),
     case!(3, a_server_that_moves_is_found_again),
     case!(3, a_server_is_removed_only_if_a_majority_keeps_working),
     case!(3, only_one_server_at_a_time_is_permitted_to_stop),
@@ -107,6 +111,45 @@ async fn a_removed_leader_steps_down_and_reports_its_removal(servers: &Servers) 
     assert!(
         matches!(result, Err(NodeError::Invalid(error)) if error.contains("s9 is not a member of this cluster"))
     );
+}
+
+async fn a_learner_learns_of_its_removal_before_it_has_caught_up(servers: &Servers) {
+    servers.start().await;
+    announce_learner(servers, 2).await;
+    servers.add(2, |_| {}).await;
+    // It now refuses all entries.
+    servers.disk(2).set_free_space(Some(Disk::MIN_FREE_BYTES - 1));
+    sleep(Duration::from_secs(3)).await;
+    servers.wait_for_members(&[1, 2]).await;
+    let status = servers.status(2).await;
+    assert_eq!((status.last_index, status.removed), (0, false));
+    servers.json(1, "cluster/member/remove", &json!({"ID": 2})).await.expect("s2 is a member");
+    servers.wait_for_problem(2, "has been removed").await;
+}
+
+async fn a_replaced_learner_is_no_longer_listed(servers: &Servers) {
+    servers.start().await;
+    announce_learner(servers, 2).await;
+    servers.add(2, |_| {}).await;
+    servers.wait_for_members(&[1, 2]).await;
+    servers.stop(2).await;
+    servers.add(3, |settings| settings.replaces = Some(Server(2))).await;
+    servers.wait_for_members(&[1, 3]).await;
+    sleep(Duration::from_secs(1)).await;
+    let list = servers.json(1, "cluster/member/list", &json!({})).await.expect("s1 is running");
+    assert_eq!(list["members"].as_array().map(Vec::len), Some(2), "{list}");
+}
+
+async fn an_idle_leader_hands_over_to_a_running_server(servers: &Servers) {
+    servers.start().await;
+    transfer_leadership(servers, 1).await;
+    sleep(Duration::from_secs(1)).await;
+    for server in [2, 5] {
+        servers.stop(server).await;
+    }
+    sleep(Duration::from_secs(1)).await;
+    let successor = servers.node(1).transfer(context(), None).await.expect("s1 is running");
+    assert!(matches!(successor, Ok(Server(3 | 4))), "{successor:?}");
 }
 
 async fn a_server_that_moves_is_found_again(servers: &Servers) {
@@ -246,6 +289,12 @@ async fn a_wrong_address_is_discarded_if_the_request_is_cancelled(servers: &Serv
     transfer_leadership(servers, 1).await;
     servers.put("k").await;
     servers.wait_for_key(4, "k").await;
+}
+
+async fn announce_learner(servers: &Servers, server: u8) {
+    let url = format!("http://{}", servers.address(server));
+    let learner = json!({"peerURLs": [url], "isLearner": true});
+    servers.json(1, "cluster/member/add", &learner).await.expect("the URL is new");
 }
 
 /// Makes this server the leader. Retries, because an election may be in progress.

@@ -18,7 +18,7 @@ use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connections),
@@ -160,6 +160,10 @@ async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
     let certificates = start(servers).await;
     let old_tls = steal_certificate(certificates, "s3");
     for changes_address in [false, true] {
+        let tls = certificates.client(Some("s3"));
+        let hello = server_hello(servers, 3, &tls).await;
+        let (mut open_stream, reply) = send_hello(servers, 1, &hello, &tls).await;
+        reply.answer.expect("s3 uses this key");
         servers.stop(3).await;
         // The next start issues a new key.
         fs::remove_dir_all(certificates.folder("s3")).expect("the directory can be deleted");
@@ -171,6 +175,10 @@ async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
         put(&connect(servers, 3, &new_tls)).await.expect("the certificate is a member's");
         while put(&connect(servers, 1, &new_tls)).await.is_err() {}
         assert!(put(&connect(servers, 1, &old_tls)).await.is_err());
+        // The start of a message, which a member's connection would wait to see completed.
+        let _ = open_stream.write_all(&[0]).await;
+        let end = timeout(Duration::from_secs(3), open_stream.read(&mut [0])).await;
+        assert!(matches!(end, Ok(Ok(0) | Err(_))), "{end:?}");
         if !changes_address {
             assert_refused_as_server(servers, &server_hello(servers, 3, &new_tls).await, &old_tls)
                 .await;
