@@ -4,7 +4,7 @@ use crate::error::{StartError, failed_to};
 use crate::lifecycle;
 use crate::lifecycle::recover::{RecoveryReport, open};
 use crate::settings::Settings;
-use crate::storage::cluster_files::write_cluster;
+use crate::storage::cluster_files::{read_cluster, write_cluster};
 use crate::storage::directory::DataDir;
 use crate::storage::member_file::MemberFile;
 use futures::FutureExt;
@@ -28,13 +28,13 @@ pub fn would_create_cluster(settings: &Settings) -> Result<bool, StartError> {
 /// # Errors
 /// Returns an error if the data directory cannot be read or written.
 pub fn create_cluster_early(settings: &Settings) -> Result<(), StartError> {
-    if !would_create_cluster(settings)? {
+    let dir = DataDir::real(&settings.data);
+    if !would_create_cluster(settings)? || matches!(read_cluster(&dir), Ok(Some(_))) {
         return Ok(());
     }
     labrpc::private::create_dir_all(&settings.data)
         .map_err(failed_to("create the data directory"))?;
     let service = settings.service.unwrap_or_default();
-    let dir = DataDir::real(&settings.data);
     dir.write(lifecycle::open::CREATING_FILE, "\n")
         .and_then(|()| write_cluster(&dir, &[settings.me], service, None))
         .map_err(failed_to("store the new cluster's information"))

@@ -43,9 +43,7 @@ pub(super) async fn open(
         .map_err(failed_to("read the cluster information in the data directory"))?;
 
     // Opening a missing log would create an empty one, and so hide the loss.
-    let had_log =
-        origin::has_started(dir) || (stored_cluster.is_some() && !dir.exists(CREATING_FILE));
-    if had_log && raft_wal::incarnation(&*dir.folder)? == 0 {
+    if has_lost_log(dir, stored_cluster.as_ref())? {
         return Err(lost_log_error(settings));
     }
 
@@ -121,6 +119,11 @@ pub(super) async fn open(
     Ok(OpenedState { wal, address_book, storage, snapshot, last_index })
 }
 
+fn has_lost_log(dir: &DataDir, stored: Option<&StoredCluster>) -> Result<bool, StartError> {
+    let had_log = origin::has_started(dir) || (stored.is_some() && !dir.exists(CREATING_FILE));
+    Ok(had_log && raft_wal::incarnation(&*dir.folder)? == 0)
+}
+
 fn lost_log_error(Settings { me, data, .. }: &Settings) -> StartError {
     StartError::Other(format!(
         "{me} has used {}, but its log is missing, or the log's file `identity`. If the other \
@@ -138,7 +141,7 @@ pub(super) fn lost_members_error(Settings { me, data, .. }: &Settings) -> StartE
     ))
 }
 
-/// Whether a start would create an empty cluster without asking any other server.
+/// Whether the server has no data and no other server to ask, so it could only start empty.
 pub(crate) fn would_create_cluster(dir: &DataDir, settings: &Settings) -> Result<bool, StartError> {
     let backup = stored_backup(dir).map_err(failed_to("read the data directory"))?;
     if backup.is_some() || dir.exists(INCOMPLETE_FILE) {
@@ -148,7 +151,10 @@ pub(crate) fn would_create_cluster(dir: &DataDir, settings: &Settings) -> Result
     let has_log = raft_wal::incarnation(&*dir.folder)? > 0;
     let stored_cluster = read_cluster(dir)
         .map_err(failed_to("read the cluster information in the data directory"))?;
-    if stored_cluster.is_some() || !settings.join.is_empty() || settings.members.len() > 1 {
+    if let Some(cluster) = &stored_cluster {
+        return Ok(cluster.initial_members == [settings.me] && has_lost_log(dir, Some(cluster))?);
+    }
+    if !settings.join.is_empty() || settings.members.len() > 1 {
         return Ok(false);
     }
 
