@@ -22,8 +22,13 @@ use std::ops::Deref;
 use std::rc::Rc;
 use tokio::sync::{Semaphore, watch};
 
-/// The header in which etcd's gRPC clients send their login token.
-const TOKEN: http::HeaderName = http::HeaderName::from_static("token");
+/// The headers in which etcd's clients send their login token. The last two are the gateway's.
+static TOKEN_HEADERS: [http::HeaderName; 4] = [
+    http::HeaderName::from_static("token"),
+    http::header::AUTHORIZATION,
+    http::HeaderName::from_static("grpc-metadata-token"),
+    http::HeaderName::from_static("grpc-metadata-authorization"),
+];
 
 /// What only etcd's protocol needs to know about a session and its server.
 impl Session {
@@ -110,6 +115,8 @@ pub(crate) struct Shared {
     pub(crate) method_metrics: BTreeMap<&'static str, MethodMetrics>,
     /// Limits the number of snapshots and hashes in progress, which read the whole history.
     pub(crate) scan_permits: Semaphore,
+    /// Each call that waits for one of those permits holds a reference.
+    pub(crate) scan_waiters: Rc<()>,
     pub(crate) is_stopping: watch::Sender<bool>,
 }
 
@@ -167,14 +174,11 @@ impl ServerContext {
     /// request runs with these credentials instead of the connection's identity.
     pub(crate) fn for_request(mut self, headers: &http::HeaderMap) -> Self {
         self.call = Some(self.connection.usage.begin_call());
-        let Some(header) = headers.get(TOKEN).or_else(|| headers.get(http::header::AUTHORIZATION))
-        else {
-            return self;
-        };
-        ServerContext {
-            session: self.session.with_credentials(Credentials::from_header(header.as_bytes())),
-            ..self
+        if let Some(header) = TOKEN_HEADERS.iter().find_map(|name| headers.get(name)) {
+            let credentials = Credentials::from_header(header.as_bytes());
+            self.session = self.session.with_credentials(credentials);
         }
+        self
     }
 
     /// Executes any command of the store, such as a compaction, and waits for its result.

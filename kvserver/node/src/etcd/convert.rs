@@ -4,20 +4,17 @@
 //! validation order.
 
 use crate::etcd::messages::{
-    Compare, DeleteRangeRequest, Event, KeyValue, Permission, PutRequest, RangeRequest, RequestOp,
+    Compare, DeleteRangeRequest, KeyValue, Permission, PutRequest, RangeRequest, RequestOp,
     TxnRequest,
 };
 use crate::etcd::status::Status;
 use bytes::Bytes;
 use kv_store::auth::{self, Access};
 use kv_store::{
-    CommandError, Delete, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put, Read,
-    Relation, Revision, Txn,
+    CommandError, Delete, Field, Keys, Operand, Operation, Pair, Put, Read, Relation, Revision, Txn,
 };
 
 // The values of etcd's enumerations. `messages.rs` has their names.
-const EVENT_PUT: i32 = 0;
-pub(crate) const EVENT_DELETE: i32 = 1;
 const SORT_DESCEND: i32 = 2;
 const SORT_BY_VERSION: i32 = 1;
 const SORT_BY_CREATE: i32 = 2;
@@ -67,17 +64,6 @@ fn required_keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
     if key.is_empty() { Err(CommandError::NoKey.into()) } else { Ok(parse_keys(key, end)) }
 }
 
-/// Converts a request to a store operation.
-pub(crate) trait ToOperation {
-    fn operation(&self) -> Result<Operation, Status>;
-}
-
-impl ToOperation for RangeRequest {
-    fn operation(&self) -> Result<Operation, Status> {
-        parse_range(self).map(Operation::Read)
-    }
-}
-
 /// Converts a range request to a store read.
 pub(crate) fn parse_range(range: &RangeRequest) -> Result<Read, Status> {
     // Protobuf cannot tell a missing number from 0, so 0 means that there is no bound.
@@ -105,42 +91,32 @@ pub(crate) fn parse_range(range: &RangeRequest) -> Result<Read, Status> {
     })
 }
 
-impl ToOperation for PutRequest {
-    fn operation(&self) -> Result<Operation, Status> {
-        if self.key.is_empty() {
-            return Err(CommandError::NoKey.into());
-        }
-        if self.ignore_value && !self.value.is_empty() {
-            return Err(Status::invalid("etcdserver: value is provided"));
-        }
-        if self.ignore_lease && self.lease != 0 {
-            return Err(Status::invalid("etcdserver: lease is provided"));
-        }
-
-        Ok(Operation::Put(Put {
-            key: (&self.key).into(),
-            value: if self.ignore_value { None } else { Some((&self.value).into()) },
-            lease: if self.ignore_lease { None } else { Some(self.lease) },
-            previous: self.prev_kv,
-        }))
+pub(crate) fn parse_put(put: &PutRequest) -> Result<Operation, Status> {
+    if put.key.is_empty() {
+        return Err(CommandError::NoKey.into());
     }
+    if put.ignore_value && !put.value.is_empty() {
+        return Err(Status::invalid("etcdserver: value is provided"));
+    }
+    if put.ignore_lease && put.lease != 0 {
+        return Err(Status::invalid("etcdserver: lease is provided"));
+    }
+
+    Ok(Operation::Put(Put {
+        key: (&put.key).into(),
+        value: if put.ignore_value { None } else { Some((&put.value).into()) },
+        lease: if put.ignore_lease { None } else { Some(put.lease) },
+        previous: put.prev_kv,
+    }))
 }
 
-impl ToOperation for DeleteRangeRequest {
-    fn operation(&self) -> Result<Operation, Status> {
-        let keys = required_keys(&self.key, &self.range_end)?;
-        Ok(Operation::Delete(Delete { keys, previous: self.prev_kv }))
-    }
-}
-
-impl ToOperation for TxnRequest {
-    fn operation(&self) -> Result<Operation, Status> {
-        parse_txn(self, MAX_OPERATIONS).map(Operation::Txn)
-    }
+pub(crate) fn parse_delete(delete: &DeleteRangeRequest) -> Result<Operation, Status> {
+    let keys = required_keys(&delete.key, &delete.range_end)?;
+    Ok(Operation::Delete(Delete { keys, previous: delete.prev_kv }))
 }
 
 /// Converts a transaction. Nested ones may have only as many operations as it leaves of the limit.
-fn parse_txn(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
+pub(crate) fn parse_txn(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
     let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
     let remaining = max_operations.checked_sub(count).ok_or(CommandError::TooManyOperations)?;
     let compare = txn.compare.iter().map(parse_compare).collect::<Result<_, _>>()?;
@@ -156,9 +132,9 @@ fn parse_txn(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
 
 fn parse_operation(request: &RequestOp, remaining: usize) -> Result<Operation, Status> {
     match request {
-        RequestOp { request_range: Some(range), .. } => range.operation(),
-        RequestOp { request_put: Some(put), .. } => put.operation(),
-        RequestOp { request_delete_range: Some(delete), .. } => delete.operation(),
+        RequestOp { request_range: Some(range), .. } => parse_range(range).map(Operation::Read),
+        RequestOp { request_put: Some(put), .. } => parse_put(put),
+        RequestOp { request_delete_range: Some(delete), .. } => parse_delete(delete),
         RequestOp { request_txn: Some(txn), .. } => parse_txn(txn, remaining).map(Operation::Txn),
         // etcd answers an empty operation with "key not found", which is this error's text.
         _ => Err(CommandError::NothingToKeep.into()),
@@ -193,19 +169,5 @@ pub(crate) fn pair_message(pair: Pair) -> KeyValue {
         version: pair.version,
         value: Bytes::from_owner(pair.value),
         lease: pair.lease,
-    }
-}
-
-/// Converts an event to an etcd message, including the previous pair if requested.
-pub(crate) fn event_message(event: kv_store::Event, with_previous: bool) -> Event {
-    let to_previous = |old: Option<Pair>| if with_previous { old.map(pair_message) } else { None };
-    match event {
-        kv_store::Event::Put(new, old) => {
-            Event { r#type: EVENT_PUT, kv: Some(pair_message(new)), prev_kv: to_previous(old) }
-        }
-        kv_store::Event::Delete(key, mod_revision, old) => {
-            let kv = KeyValue { key: Bytes::from_owner(key), mod_revision, ..KeyValue::default() };
-            Event { r#type: EVENT_DELETE, kv: Some(kv), prev_kv: to_previous(old) }
-        }
     }
 }

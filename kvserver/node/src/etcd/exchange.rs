@@ -1,11 +1,17 @@
 //! A transport-independent view of a call: a stream of requests and a stream of responses.
 
+use crate::etcd::encoding::Encoding;
 use crate::etcd::status::Status;
+use futures::FutureExt;
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::future::Future;
 use std::pin::pin;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a caller may neither send nor read while others need the memory that it holds.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The messages from the caller.
 pub(crate) trait RequestStream {
@@ -22,8 +28,10 @@ pub(crate) trait RequestStream {
 
 /// The messages to the caller.
 pub(crate) trait ResponseStream {
-    /// Whether messages are encoded as JSON, and not as protobuf.
-    const IS_JSON: bool;
+    type Encoding: Encoding;
+
+    /// Announces that the next `length` bytes are one line, even if they are sent in pieces.
+    fn start_line(&mut self, _length: usize) {}
 
     /// Like [`send`](Self::send), for encoded messages or a part of one.
     fn send_bytes(&mut self, bytes: bytes::Bytes) -> impl Future<Output = Result<(), Status>>;
@@ -85,6 +93,25 @@ pub(crate) async fn run_cancellable<T>(
         biased;
         () = responses.disconnected() => Err(Status::disconnected()),
         result = work => result,
+    }
+}
+
+/// Waits for something that depends on the caller. Returns `None` if that has taken
+/// [`STALL_TIMEOUT`] or longer, and others need the memory that the call holds.
+pub(super) async fn unless_stalled<T>(
+    mut waiting: impl Future<Output = T> + Unpin,
+    is_memory_needed: impl Fn() -> bool,
+) -> Option<T> {
+    // Try without a timer first, because there is usually nothing to wait for.
+    if let Some(result) = (&mut waiting).now_or_never() {
+        return Some(result);
+    }
+    loop {
+        // Boxed, to keep every call small.
+        let result = Box::pin(timeout(STALL_TIMEOUT, &mut waiting)).await.ok();
+        if result.is_some() || is_memory_needed() {
+            return result;
+        }
     }
 }
 

@@ -1,7 +1,7 @@
-//! Splits the body of a gRPC request into messages, and joins response messages into a body. Each
-//! message has a prefix of five bytes: a compression flag, and its length in big-endian order.
+//! Splits the body of a gRPC request into messages.
 
 use crate::etcd::context::ServerContext;
+use crate::etcd::encoding::{PREFIX_BYTES, UNCOMPRESSED};
 use crate::etcd::exchange::RequestStream;
 use crate::etcd::status::{Code, Status};
 use crate::etcd::upload::{SMALL_REQUEST_BYTES, Upload, receive};
@@ -18,9 +18,7 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use serde::de::DeserializeOwned;
 use std::io::Read;
 
-pub(super) const PREFIX_BYTES: usize = 5;
-// The values of the compression flag.
-pub(super) const UNCOMPRESSED: u8 = 0;
+/// The flag in the prefix of a compressed message.
 const COMPRESSED: u8 = 1;
 /// The maximum size of a received message, before and after decompression, as in etcd.
 const MAX_MESSAGE_BYTES: usize = 2 << 20;
@@ -186,14 +184,11 @@ impl Body<'_> {
 
             // The message is incomplete. Wait for the next chunk, and let the caller send more.
             let chunk = match receive(self.upload.as_ref(), self.stream.data()).await? {
-                Some(chunk) => chunk.map_err(|_| Status::disconnected())?,
+                Some(chunk) => chunk?,
                 None if self.buffer.is_empty() && self.refused_bytes == 0 => return Ok(None),
                 None => return Err(malformed_error("the request ends in the middle of a message")),
             };
-            self.stream
-                .flow_control()
-                .release_capacity(chunk.len())
-                .map_err(|_| Status::disconnected())?;
+            self.stream.flow_control().release_capacity(chunk.len())?;
 
             // Discard the chunk if it belongs to a refused message, and otherwise buffer it.
             if self.refused_bytes > chunk.len() {
@@ -228,19 +223,4 @@ impl RequestStream for Body<'_> {
         self.buffer = BytesMut::new();
         message.ok_or_else(|| malformed_error("the request contains no message"))
     }
-}
-
-/// Encodes messages, each with its prefix. `total_length` excludes the prefixes.
-pub(super) fn encode_frames(responses: &[impl Message], total_length: usize) -> Bytes {
-    let mut bytes = Vec::with_capacity(responses.len() * PREFIX_BYTES + total_length);
-    for response in responses {
-        // Leave room for the prefix, and fill in the length afterwards.
-        let start = bytes.len() + PREFIX_BYTES;
-        bytes.resize(start, 0);
-        // Use `encode_raw`, because `encode` would compute the length again.
-        response.encode_raw(&mut bytes);
-        let length = (bytes.len() - start) as u32;
-        bytes[start - size_of::<u32>()..start].copy_from_slice(&length.to_be_bytes());
-    }
-    bytes.into()
 }

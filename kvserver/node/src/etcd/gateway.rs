@@ -4,6 +4,7 @@
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::encoded::off_thread;
+use crate::etcd::encoding::Json;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::json;
 use crate::etcd::maintenance::{CLUSTER_VERSION, VERSION};
@@ -11,67 +12,48 @@ use crate::etcd::methods::{self, Call};
 use crate::etcd::status::{Code, Status};
 use crate::etcd::upload::{SMALL_REQUEST_BYTES, receive};
 use bytes::{Buf, BufMut, Bytes};
-use futures::channel::mpsc;
-use futures::{SinkExt, StreamExt};
+use futures::stream::{self, BoxStream, StreamExt};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::combinators::BoxBody;
-use http_body_util::{BodyExt, Full, Limited, StreamBody};
-use hyper::body::Frame;
-use hyper::server::conn::http1;
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt, Limited};
 use kv_cluster::json::check_size;
 use kv_cluster::protocol::NodeError;
-use kv_http::metrics::Format;
+use kv_http::metrics::{Format, RequestOutcome};
 use kv_store::Requirement;
 use prost::Message;
-use real_tokio::io::{AsyncRead, AsyncWrite};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::convert::Infallible;
 use std::error::Error;
-use std::io;
 use std::pin::pin;
-use std::time::Duration;
+use tokio::sync::mpsc;
 
 /// The maximum size of a body. It is larger than gRPC's limit, because base64 adds a third.
 const MAX_BODY_BYTES: usize = 3 << 20;
-/// The limit for a connection's buffers, which it keeps while its request waits, and so for headers.
-const MAX_BUFFER_BYTES: usize = 64 << 10;
 /// Responses larger than this are encoded on another thread.
 const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 
-pub(crate) type Body = BoxBody<Bytes, Infallible>;
-
-/// Serves a connection until it ends.
-pub(crate) async fn serve(
-    stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-    ctx: ServerContext,
-) -> io::Result<()> {
-    let service = hyper::service::service_fn(|request| {
-        let ctx = ctx.clone();
-        async move { Ok::<_, Infallible>(handle(ctx, request).await) }
-    });
-
-    let mut builder = http1::Builder::new();
-    builder.max_buf_size(MAX_BUFFER_BYTES);
-    // This timeout would also close idle connections. etcd keeps them, and clients do not repeat a
-    // POST that meets a closing connection.
-    builder.header_read_timeout(None);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
-    tokio::select! {
-        // hyper closes a connection at once if it has not read from it yet.
-        biased;
-        ended = &mut connection => return ended.map_err(io::Error::other),
-        () = ctx.wait_for_shutdown() => connection.as_mut().graceful_shutdown(),
-    }
-    connection.await.map_err(io::Error::other)
+/// The body of a response.
+pub(super) enum Body {
+    Whole(Bytes),
+    /// The output of a call that is still running. Dropping it cancels the call.
+    Pieces(BoxStream<'static, Result<Piece, Status>>),
 }
 
-fn json_response(status: StatusCode, value: &Value) -> Response<Body> {
-    text_response(status, JSON, value.to_string())
+pub(super) struct Piece {
+    pub(super) bytes: Bytes,
+    /// The number of bytes that later pieces add to a watch's line.
+    pub(super) missing_bytes: usize,
+}
+
+impl Body {
+    pub(super) fn into_stream(self) -> BoxStream<'static, Bytes> {
+        match self {
+            Body::Whole(bytes) => stream::iter([bytes]).boxed(),
+            Body::Pieces(pieces) => pieces.map(|it| it.unwrap_or_else(error_line).bytes).boxed(),
+        }
+    }
 }
 
 fn text_response(
@@ -79,7 +61,7 @@ fn text_response(
     content_type: HeaderValue,
     body: impl Into<Bytes>,
 ) -> Response<Body> {
-    let mut response = Response::new(Full::new(body.into()).boxed());
+    let mut response = Response::new(Body::Whole(body.into()));
     *response.status_mut() = status;
     response.headers_mut().insert("content-type", content_type);
     response
@@ -87,10 +69,8 @@ fn text_response(
 
 fn error_response(error: &Status) -> Response<Body> {
     let Status { code, text, .. } = error;
-    json_response(
-        code.http_status(),
-        &json!({"error": text, "message": text, "code": *code as u16}),
-    )
+    let body = json!({"error": text, "message": text, "code": *code as u16});
+    text_response(code.http_status(), JSON, body.to_string())
 }
 
 async fn handle_get(
@@ -127,7 +107,7 @@ async fn handle_get(
 }
 
 /// Handles one HTTP request, which may have arrived over HTTP/1.1 or HTTP/2.
-pub(crate) async fn handle<B>(ctx: ServerContext, request: Request<B>) -> Response<Body>
+pub(super) async fn handle<B>(ctx: ServerContext, request: Request<B>) -> Response<Body>
 where
     B: hyper::body::Body,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
@@ -213,45 +193,41 @@ async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respon
     let decode_error_code =
         if call.method.ends_with("Observe") { Code::InvalidArgument } else { Code::Unknown };
 
+    // As with gRPC, the call has its own task, and decides whether it stops if its caller leaves.
     let is_streaming = methods::is_streaming(call.method);
     let (sender, mut receiver) = mpsc::channel(1);
-    let mut work = Box::pin(async move {
-        let mut responses = JsonStream { sender, is_streaming };
+    tokio::task::spawn_local(Box::pin(async move {
+        let mut responses = JsonStream { sender, is_streaming, missing_bytes: 0 };
         if let Err(error) =
             methods::handle_call(&ctx, &call, Messages { unread: body }, &mut responses).await
         {
             // Sending fails if the caller has disconnected.
             let _ = responses.sender.send(Err(error)).await;
         }
-    });
-
-    // Run the call here until its first response, so that it is dropped if the caller disconnects.
-    // If it has more to send, it continues as a separate task.
-    let (first_response, is_complete) = tokio::select! {
-        biased;
-        () = &mut work => (receiver.next().await, true),
-        response = receiver.next() => (response, false),
-    };
-    if !is_complete {
-        tokio::task::spawn_local(work);
-    }
+    }));
+    let first_response = receiver.recv().await;
+    let is_complete = receiver.is_closed() && receiver.is_empty();
 
     // Send a complete response at once. Otherwise choose the status of the stream.
     let status = match &first_response {
-        Some(Ok(body)) if is_complete && !is_streaming => {
-            return text_response(StatusCode::OK, JSON, body.clone());
+        Some(Ok(piece)) if is_complete && !is_streaming => {
+            return text_response(StatusCode::OK, JSON, piece.bytes.clone());
         }
         Some(Err(error)) if !is_streaming => return error_response(error),
-        Some(Err(error)) if error.code == Code::InvalidArgument => {
+        None if !is_streaming => return error_response(&NodeError::Unknown.into()),
+        // A missing login has this code too.
+        Some(Err(error))
+            if error.code == Code::InvalidArgument && error.outcome != RequestOutcome::Denied =>
+        {
             return error_response(&Status::new(decode_error_code, error.text.clone()));
         }
         Some(Err(error)) => error.code.http_status(),
         _ => StatusCode::OK,
     };
 
-    let lines = futures::stream::iter(first_response).chain(receiver);
-    let frames = lines.map(|line| Ok(Frame::data(line.unwrap_or_else(error_line))));
-    let mut response = Response::new(BodyExt::boxed(StreamBody::new(frames)));
+    let rest = stream::poll_fn(move |context| receiver.poll_recv(context));
+    let pieces = stream::iter(first_response).chain(rest);
+    let mut response = Response::new(Body::Pieces(pieces.boxed()));
     *response.status_mut() = status;
     response.headers_mut().insert("content-type", JSON);
     // Otherwise nginx would buffer the lines.
@@ -260,7 +236,7 @@ async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respon
 }
 
 /// Returns the line that ends a stream with an error.
-fn error_line(error: Status) -> Bytes {
+pub(super) fn error_line(error: Status) -> Piece {
     let status = error.code.http_status();
     let code = error.code as u16;
     let details = json!({
@@ -269,7 +245,7 @@ fn error_line(error: Status) -> Bytes {
         "message": error.text,
         "http_status": status.canonical_reason(),
     });
-    format!("{}\n", json!({"error": details})).into()
+    Piece { bytes: format!("{}\n", json!({"error": details})).into(), missing_bytes: 0 }
 }
 
 /// The messages in a body, in order.
@@ -301,15 +277,23 @@ impl RequestStream for Messages {
 
 /// The responses to a call.
 struct JsonStream {
-    sender: mpsc::Sender<Result<Bytes, Status>>,
+    sender: mpsc::Sender<Result<Piece, Status>>,
     is_streaming: bool,
+    /// The part of the announced line that has not been sent.
+    missing_bytes: usize,
 }
 
 impl ResponseStream for JsonStream {
-    const IS_JSON: bool = true;
+    type Encoding = Json;
+
+    fn start_line(&mut self, length: usize) {
+        self.missing_bytes = length;
+    }
 
     async fn send_bytes(&mut self, bytes: Bytes) -> Result<(), Status> {
-        self.sender.send(Ok(bytes)).await.map_err(|_| Status::disconnected())
+        self.missing_bytes = self.missing_bytes.saturating_sub(bytes.len());
+        let piece = Piece { bytes, missing_bytes: self.missing_bytes };
+        self.sender.send(Ok(piece)).await.map_err(|_| Status::disconnected())
     }
 
     async fn send(&mut self, response: impl Message + Serialize + 'static) -> Result<(), Status> {
@@ -324,12 +308,6 @@ impl ResponseStream for JsonStream {
     }
 
     async fn disconnected(&mut self) {
-        // A unary call is dropped with its connection. A stream has to poll its channel.
-        if !self.is_streaming {
-            return std::future::pending().await;
-        }
-        while !self.sender.is_closed() {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
+        self.sender.closed().await;
     }
 }

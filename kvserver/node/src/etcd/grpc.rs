@@ -12,20 +12,20 @@
 //! wake another thread.
 
 use crate::etcd::context::ServerContext;
-use crate::etcd::encoded::off_thread;
-use crate::etcd::exchange::ResponseStream;
-use crate::etcd::framing::{Body, PREFIX_BYTES, encode_frames};
+use crate::etcd::encoding::{Encoding, PREFIX_BYTES, Protobuf};
+use crate::etcd::exchange::{ResponseStream, run_cancellable};
+use crate::etcd::framing::Body;
 use crate::etcd::gateway;
 use crate::etcd::methods::{self, Call};
 use crate::etcd::status::Status;
 use bytes::Bytes;
 use futures::future::poll_fn;
-use futures::{FutureExt, Stream};
+use futures::{FutureExt, Stream, StreamExt};
 use h2::server::SendResponse;
 use h2::{RecvStream, SendStream};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, StreamBody};
+use http_body_util::StreamBody;
 use hyper::body::Frame;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use prost::Message;
@@ -49,10 +49,6 @@ const MAX_STREAMS: u32 = 100_000;
 /// legitimately cancel many calls at once, for example when an upstream request ends. Exceeding
 /// this limit is treated as an attack.
 const MAX_CANCELLED_STREAMS: usize = 10_000;
-
-/// Responses larger than this are encoded on another thread, so that the server's thread can keep
-/// sending heartbeats.
-const LARGE_RESPONSE_BYTES: usize = 4 << 20;
 
 // Header names and values are constants, because text would be parsed again for every call.
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -108,12 +104,9 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
     // Pass anything that is not gRPC to the gateway.
     let content_type = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
     let Some(subtype) = content_type.and_then(|name| name.strip_prefix(b"application/grpc")) else {
-        let request = Request::from_parts(head, StreamBody::new(body_frames(body)));
+        let request = Request::from_parts(head, body);
         // Sending fails if the caller has disconnected.
-        let _ = Box::pin(async {
-            respond_with(responses.respond, gateway::handle(ctx, request).await).await
-        })
-        .await;
+        let _ = Box::pin(pass_to_gateway(ctx, request, responses)).await;
         return;
     };
 
@@ -155,32 +148,26 @@ fn body_frames(body: RecvStream) -> impl Stream<Item = Result<Frame<Bytes>, h2::
     })
 }
 
-/// Sends the response to a non-gRPC request.
-async fn respond_with(
-    mut respond: SendResponse<Bytes>,
-    response: Response<gateway::Body>,
+/// Handles a non-gRPC request, until its caller gives up.
+async fn pass_to_gateway(
+    ctx: ServerContext,
+    request: Request<RecvStream>,
+    mut reply: Reply,
 ) -> Result<(), Status> {
-    let (head, mut body) = response.into_parts();
-    let mut stream = respond
-        .send_response(Response::from_parts(head, ()), MORE_FOLLOWS)
-        .map_err(disconnected_error)?;
+    let request = request.map(|body| StreamBody::new(body_frames(body)));
+    let response = pin!(gateway::handle(ctx, request).map(Ok));
+    let (head, body) = run_cancellable(&mut reply, response).await?.into_parts();
+    let mut stream = reply.respond.send_response(Response::from_parts(head, ()), MORE_FOLLOWS)?;
 
+    let mut chunks = body.into_stream();
     loop {
-        let frame = tokio::select! {
-            frame = body.frame() => frame,
+        let chunk = tokio::select! {
+            chunk = chunks.next() => chunk,
             _ = poll_fn(|context| stream.poll_reset(context)) => return Ok(()),
         };
-        match frame {
-            Some(Ok(frame)) => {
-                let Ok(chunk) = frame.into_data() else { continue };
-                if !chunk.is_empty() {
-                    send_when_ready(&mut stream, chunk).await?;
-                }
-            }
-            Some(Err(never)) => match never {},
-            None => {
-                return stream.send_data(Bytes::new(), END_OF_STREAM).map_err(disconnected_error);
-            }
+        match chunk {
+            Some(chunk) => send_when_ready(&mut stream, chunk).await?,
+            None => return Ok(stream.send_data(Bytes::new(), END_OF_STREAM)?),
         }
     }
 }
@@ -189,17 +176,10 @@ async fn respond_with(
 async fn send_when_ready(stream: &mut SendStream<Bytes>, bytes: Bytes) -> Result<(), Status> {
     stream.reserve_capacity(bytes.len());
     while stream.capacity() == 0 {
-        match poll_fn(|context| stream.poll_capacity(context)).await {
-            Some(Ok(_)) => {}
-            Some(Err(error)) => return Err(disconnected_error(error)),
-            None => return Err(Status::disconnected()),
-        }
+        let capacity = poll_fn(|context| stream.poll_capacity(context)).await;
+        capacity.ok_or_else(Status::disconnected)??;
     }
-    stream.send_data(bytes, MORE_FOLLOWS).map_err(disconnected_error)
-}
-
-fn disconnected_error(_: h2::Error) -> Status {
-    Status::disconnected()
+    Ok(stream.send_data(bytes, MORE_FOLLOWS)?)
 }
 
 /// The messages to a caller.
@@ -252,23 +232,20 @@ fn encode_header_value(text: &str) -> HeaderValue {
     HeaderValue::from_str(&escaped).unwrap_or(HeaderValue::from_static(""))
 }
 
-impl Reply {
-    async fn send_messages<M: Message>(
-        &mut self,
-        responses: impl AsRef<[M]> + Send + 'static,
-    ) -> Result<(), Status> {
-        let length = responses.as_ref().iter().map(Message::encoded_len).sum();
-        let bytes = if length < LARGE_RESPONSE_BYTES {
-            encode_frames(responses.as_ref(), length)
-        } else {
-            off_thread(move || encode_frames(responses.as_ref(), length)).await?
-        };
-        self.send_bytes(bytes).await
+/// Encodes messages, each with its prefix.
+fn encode_frames(responses: &[impl Message + Serialize]) -> Result<Bytes, Status> {
+    let mut bytes = Vec::new();
+    for response in responses {
+        let length = response.encoded_len();
+        bytes.reserve(PREFIX_BYTES + length);
+        Protobuf::start_response(length, &mut bytes)?;
+        Protobuf::open(response, &mut bytes);
     }
+    Ok(bytes.into())
 }
 
 impl ResponseStream for Reply {
-    const IS_JSON: bool = false;
+    type Encoding = Protobuf;
 
     async fn send_bytes(&mut self, bytes: Bytes) -> Result<(), Status> {
         if let Some(stream) = &mut self.stream {
@@ -279,22 +256,21 @@ impl ResponseStream for Reply {
 
         let mut response = Response::new(());
         response.headers_mut().insert(CONTENT_TYPE, GRPC);
-        let mut stream =
-            self.respond.send_response(response, MORE_FOLLOWS).map_err(disconnected_error)?;
-        stream.send_data(bytes, MORE_FOLLOWS).map_err(disconnected_error)?;
+        let mut stream = self.respond.send_response(response, MORE_FOLLOWS)?;
+        stream.send_data(bytes, MORE_FOLLOWS)?;
         self.stream = Some(stream);
         Ok(())
     }
 
     async fn send(&mut self, response: impl Message + Serialize + 'static) -> Result<(), Status> {
-        self.send_messages([response]).await
+        self.send_bytes(encode_frames(&[response])?).await
     }
 
     async fn send_all(
         &mut self,
         responses: Vec<impl Message + Serialize + 'static>,
     ) -> Result<(), Status> {
-        self.send_messages(responses).await
+        self.send_bytes(encode_frames(&responses)?).await
     }
 
     async fn disconnected(&mut self) {

@@ -30,7 +30,13 @@ pub(crate) mod number {
         D: Deserializer<'de>,
     {
         let value = Value::deserialize(deserializer)?;
-        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let mut text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        // Accept `60.0` and `6e1`, but no number that may have been rounded: Lua keeps 14 digits.
+        if text.contains(['.', 'e', 'E'])
+            && let Ok(number @ -1e14..1e14) = text.parse::<f64>()
+        {
+            text = number.to_string();
+        }
         text.parse().map_err(|_| {
             D::Error::custom(format!("invalid number {value}; expected a 64-bit integer"))
         })
@@ -45,17 +51,19 @@ pub(crate) mod base64 {
     use ::base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
     use bytes::Bytes;
 
-    const LENIENT_BASE64: GeneralPurposeConfig =
-        GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
+    const LENIENT_BASE64: GeneralPurposeConfig = GeneralPurposeConfig::new()
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+        .with_decode_allow_trailing_bits(true);
 
     pub(crate) fn encode(bytes: &[u8]) -> String {
         ::base64::engine::general_purpose::STANDARD.encode(bytes)
     }
 
-    /// Accepts either base64 alphabet, with or without padding.
+    /// Accepts either base64 alphabet, with or without padding and line breaks.
     pub(super) fn decode<E: Error>(text: &str) -> Result<Bytes, E> {
         let alphabet = if text.contains(['-', '_']) { URL_SAFE } else { STANDARD };
-        let result = GeneralPurpose::new(&alphabet, LENIENT_BASE64).decode(text);
+        let engine = GeneralPurpose::new(&alphabet, LENIENT_BASE64);
+        let result = engine.decode(text).or_else(|_| engine.decode(text.replace(['\r', '\n'], "")));
         result
             .map(Bytes::from)
             .map_err(|error| E::custom(format!("invalid base64 `{text}`: {error}")))

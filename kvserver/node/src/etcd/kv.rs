@@ -3,7 +3,7 @@
 
 use crate::access::session::needs_range_permit;
 use crate::etcd::context::ServerContext;
-use crate::etcd::convert::{ToOperation, pair_message, parse_range};
+use crate::etcd::convert::{pair_message, parse_delete, parse_put, parse_range, parse_txn};
 use crate::etcd::encoded::Output;
 use crate::etcd::exchange::{ResponseStream, run_cancellable};
 use crate::etcd::messages::{
@@ -12,7 +12,9 @@ use crate::etcd::messages::{
 };
 use crate::etcd::status::Status;
 use kv_cluster::protocol::Consistency;
-use kv_store::{Answer, Command, CommandError, Done, Operation, Requirement, Revision};
+use kv_store::{
+    Answer, Command, CommandError, Done, MAX_OPERATIONS, Operation, Requirement, Revision,
+};
 use std::pin::pin;
 
 /// Whether a transaction asks for stale data: it has operations, and all of them are serializable
@@ -54,7 +56,7 @@ impl ServerContext {
     }
 
     pub(crate) async fn put(&self, put: PutRequest) -> Result<PutResponse, Status> {
-        let operation = put.operation()?;
+        let operation = parse_put(&put)?;
         let lease = put.lease;
         // The operation is a copy, and may have to wait.
         drop(put);
@@ -80,13 +82,9 @@ impl ServerContext {
         delete: &DeleteRangeRequest,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let operation = delete.operation()?;
-        self.respond(
-            needs_range_permit(&operation),
-            pin!(self.execute_operation(operation)),
-            responses,
-        )
-        .await
+        let operation = parse_delete(delete)?;
+        let is_scan = needs_range_permit(&operation);
+        self.respond(is_scan, pin!(self.execute_operation(operation)), responses).await
     }
 
     pub(crate) async fn transact(
@@ -94,21 +92,16 @@ impl ServerContext {
         txn: TxnRequest,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let operation = txn.operation()?;
+        let operation = Operation::Txn(parse_txn(&txn, MAX_OPERATIONS)?);
         let is_local = operation.only_reads() && is_serializable(&txn);
         // The operation is a copy, and may have to wait.
         drop(txn);
 
+        let is_scan = needs_range_permit(&operation);
         if is_local {
-            let is_scan = true;
             return self.respond(is_scan, Box::pin(self.read_locally(operation)), responses).await;
         }
-        self.respond(
-            needs_range_permit(&operation),
-            pin!(self.execute_operation(operation)),
-            responses,
-        )
-        .await
+        self.respond(is_scan, pin!(self.execute_operation(operation)), responses).await
     }
 
     /// Executes a read-only transaction on this server's copy of the store, which may be stale.

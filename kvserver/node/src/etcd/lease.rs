@@ -4,7 +4,8 @@
 #![allow(non_snake_case, reason = "field names follow the protocol")]
 
 use crate::etcd::context::ServerContext;
-use crate::etcd::encoded::{ListItem, Output};
+use crate::etcd::encoded::Output;
+use crate::etcd::encoding::{Field, Item};
 use crate::etcd::exchange::{RequestStream, ResponseStream, run_cancellable};
 use crate::etcd::json::base64;
 use crate::etcd::messages::{
@@ -23,7 +24,6 @@ use kv_store::{Command, CommandError, LeaseId, Requirement};
 use labrpc::context;
 use prost::Message;
 use serde::Serialize;
-use std::borrow::Cow;
 use std::pin::pin;
 
 /// The minimum time to live, matching etcd's default.
@@ -99,7 +99,7 @@ impl ServerContext {
         let header = self.current_header();
         let head =
             LeaseTimeToLiveResponse { header, ID: request.ID, TTL, grantedTTL, keys: Vec::new() };
-        Output::new(self, responses).send_list(&head, keys).await
+        Output::new(self, responses).send_list(&head, Field::List(5, "keys"), keys).await
     }
 
     /// Returns the keys that are attached to a lease.
@@ -131,18 +131,19 @@ impl ServerContext {
         let leases = run_cancellable(responses, read).await?;
         let leases = leases.into_iter().map(|(ID, _)| LeaseStatus { ID }).collect();
         let head = LeaseLeasesResponse { header: self.current_header(), leases: Vec::new() };
-        Output::new(self, responses).send_list(&head, leases).await
+        Output::new(self, responses).send_list(&head, Field::List(2, "leases"), leases).await
     }
 }
 
 struct AttachedKey(kv_store::Bytes);
 
-impl ListItem for AttachedKey {
-    const FIELD_NUMBER: u8 = 5;
-    const FIELD_NAME: &str = "keys";
+impl Item for AttachedKey {
+    fn protobuf_length(&self) -> usize {
+        self.0.len()
+    }
 
-    fn protobuf(&self) -> Cow<'_, [u8]> {
-        Cow::Borrowed(&self.0)
+    fn write_protobuf(&self, buffer: &mut Vec<u8>) {
+        buffer.extend_from_slice(&self.0);
     }
 
     fn json(&self) -> impl Serialize {
@@ -150,12 +151,13 @@ impl ListItem for AttachedKey {
     }
 }
 
-impl ListItem for LeaseStatus {
-    const FIELD_NUMBER: u8 = 2;
-    const FIELD_NAME: &str = "leases";
+impl Item for LeaseStatus {
+    fn protobuf_length(&self) -> usize {
+        self.encoded_len()
+    }
 
-    fn protobuf(&self) -> Cow<'_, [u8]> {
-        self.encode_to_vec().into()
+    fn write_protobuf(&self, buffer: &mut Vec<u8>) {
+        self.encode_raw(buffer);
     }
 
     fn json(&self) -> impl Serialize {

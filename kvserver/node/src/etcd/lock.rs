@@ -15,9 +15,9 @@ use crate::etcd::convert::pair_message;
 use crate::etcd::exchange::ResponseStream;
 use crate::etcd::lease::NO_LEASE;
 use crate::etcd::messages::{
-    CampaignRequest, CampaignResponse, KeyValue, LeaderKey, LeaderRequest, LeaderResponse,
-    LockRequest, LockResponse, ProclaimRequest, ProclaimResponse, ResignRequest, ResignResponse,
-    UnlockRequest, UnlockResponse,
+    CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, LockRequest,
+    LockResponse, ProclaimRequest, ProclaimResponse, ResignRequest, ResignResponse, UnlockRequest,
+    UnlockResponse,
 };
 use crate::etcd::status::{Code, Status};
 use crate::replication::Watcher;
@@ -25,8 +25,8 @@ use bytes::Bytes;
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_store::auth::{Access, Caller};
 use kv_store::{
-    Answer, Command, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put,
-    Read, Relation, Requirement, Revision, Txn,
+    Answer, Command, Compare, Delete, Done, Event, Field, Keys, LeaseId, Operand, Operation, Pair,
+    Put, Read, Relation, Requirement, Revision, Txn,
 };
 
 /// The TTL of the lease that the server grants when the caller does not supply one.
@@ -159,7 +159,7 @@ impl Candidate {
             let own_key = Keys::One((&self.position.key).into());
             let requirement = Requirement::Keys(Access::ReadWrite, &own_key);
             tokio::select! {
-                changed = self.ctx.session.while_authorized(requirement, change) => changed?,
+                changed = self.ctx.session.while_authorized(requirement, change) => drop(changed?),
                 () = self.ctx.wait_for_shutdown() => {
                     // Leave the queue now, and not in the background: the key must be gone before
                     // the client joins the queue again through another server.
@@ -205,24 +205,30 @@ impl ServerContext {
         Ok(Front { revision: answer.revision, holder: first_pair(answer) })
     }
 
-    /// Waits until one of these keys may have changed after a revision.
-    async fn wait_for_change(&self, keys: Keys, after: Revision) -> Result<(), Status> {
+    /// Waits until one of these keys may have changed after a revision. Returns the first events,
+    /// or none if they are unavailable: then a read shows the current state, or the error.
+    async fn wait_for_change(&self, keys: Keys, after: Revision) -> Result<Vec<Event>, Status> {
         let caller = self.authorize(Requirement::Login).await?;
-        // The result does not matter, because the next read shows the current state.
-        let _ = Watcher::new(keys, after + 1).for_caller(caller).events(self.replica()?).await;
-        Ok(())
+        let mut watcher = Watcher::new(keys, after + 1).for_caller(caller);
+        Ok(watcher.events(self.replica()?).await.unwrap_or_default())
+    }
+
+    /// Grants a lease if the caller has named none. A key without one would hold the lock forever.
+    async fn ensure_lease(&self, mut lease: LeaseId) -> Result<LeaseId, Status> {
+        if lease == NO_LEASE {
+            (lease, _) = self.create_lease(NO_LEASE, LEASE_SECONDS).await?;
+        }
+        Ok(lease)
     }
 
     /// Adds this lease to the queue under a name, or takes over its existing position.
     async fn enqueue(
         &self,
         name: &Bytes,
-        mut lease: LeaseId,
+        lease: LeaseId,
         value: &Bytes,
     ) -> Result<Candidate, Status> {
-        if lease == NO_LEASE {
-            (lease, _) = self.create_lease(NO_LEASE, LEASE_SECONDS).await?;
-        }
+        let lease = self.ensure_lease(lease).await?;
         let suffix = format!("/{}", kv_cluster::json::format_lease_id(lease));
         let key = Bytes::from([&name[..], suffix.as_bytes()].concat());
 
@@ -288,8 +294,8 @@ impl ServerContext {
         value: &Bytes,
     ) -> Result<Revision, Status> {
         let key = (&leader.key).into();
-        let put =
-            Put { key, value: Some(value.into()), lease: Some(leader.lease), previous: false };
+        let lease = Some(self.ensure_lease(leader.lease).await?);
+        let put = Put { key, value: Some(value.into()), lease, previous: false };
         let compare = vec![compare_create_revision(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![Operation::Put(put)], failure: vec![] };
         let answer = self.change_queue(Operation::Txn(txn)).await?;
@@ -330,9 +336,10 @@ impl ServerContext {
         name: Bytes,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let mut last_sent: Option<KeyValue> = None;
+        let mut last_sent = None;
+        let mut front = self.read_front(oldest_key(&name)).await?;
         loop {
-            let Front { revision, holder } = self.read_front(oldest_key(&name)).await?;
+            let Front { revision, holder } = front;
             // While there is a leader, the other candidates do not matter.
             let keys = match &holder {
                 Some(holder) => Keys::One(holder.key.clone()),
@@ -346,10 +353,17 @@ impl ServerContext {
                 last_sent = leader;
             }
 
-            tokio::select! {
-                changed = self.wait_for_change(keys, revision) => changed?,
+            let events = tokio::select! {
+                events = self.wait_for_change(keys, revision) => events?,
                 () = responses.disconnected() => return Ok(()),
-            }
+            };
+            // Take a new value from its event, because a read might already show a later one.
+            front = match events.chunk_by(|a, b| a.revision() == b.revision()).next() {
+                Some([Event::Put(new, _)]) => {
+                    Front { revision: new.modified, holder: Some(new.clone()) }
+                }
+                _ => self.read_front(oldest_key(&name)).await?,
+            };
         }
     }
 }

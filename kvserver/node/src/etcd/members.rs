@@ -44,18 +44,22 @@ fn check_urls(
         return Err(Status::invalid("etcdserver: given member URLs are invalid"));
     };
 
-    for address in addresses {
-        let is_in_use = running_members
-            .iter()
-            .any(|member| member.address == address && Some(member.server) != owner);
-        let is_announced =
-            announcements.added_at(address).is_some_and(|server| Some(server) != owner);
-        if is_in_use || is_announced {
-            return Err(Status::new(
-                Code::FailedPrecondition,
-                "etcdserver: Peer URLs already exists",
-            ));
+    // Collect the addresses that the other members have, or are going to have.
+    let mut taken = Vec::new();
+    for member in running_members.iter().filter(|member| Some(member.server) != owner) {
+        taken.push(member.address.as_str());
+        if let Some(moved) = announcements.moved.get(&member.server)
+            && moved.from == member.address
+        {
+            taken.extend(moved.urls.iter().filter_map(|url| address_of(url)));
         }
+    }
+    for (_, added) in announcements.added.iter().filter(|(server, _)| Some(**server) != owner) {
+        taken.extend(added.urls.iter().filter_map(|url| address_of(url)));
+    }
+
+    if addresses.iter().any(|address| taken.contains(address)) {
+        return Err(Status::new(Code::FailedPrecondition, "etcdserver: Peer URLs already exists"));
     }
     Ok(())
 }
@@ -155,11 +159,7 @@ impl ServerContext {
             } else {
                 return Err(not_found());
             }
-
-            // Check the URLs against those of all other members.
-            let mut others = announcements.clone();
-            others.added.remove(&server);
-            check_urls(&request.peerURLs, Some(server), &running_members, &others)
+            check_urls(&request.peerURLs, Some(server), &running_members, announcements)
         };
 
         self.update_announcements(update).await?;

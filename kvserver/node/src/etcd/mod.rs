@@ -4,7 +4,7 @@
 //! ```text
 //! gRPC ──▶ authority ─▶ grpc ─┐
 //!                             ├─▶ methods ─▶ kv, watch, lease, lock, members, … ─▶ the server's store
-//! JSON ──▶ gateway ───────────┘
+//! JSON ──▶ http1 ─▶ gateway ──┘
 //! ```
 //!
 //! Invariants:
@@ -22,11 +22,13 @@ mod classify;
 mod context;
 mod convert;
 mod encoded;
+mod encoding;
 mod exchange;
 mod framing;
 mod gateway;
 mod grpc;
 mod health;
+mod http1;
 mod json;
 mod kv;
 mod lease;
@@ -87,6 +89,7 @@ impl EtcdServer {
             me,
             method_metrics: methods::metrics(&metrics.etcd),
             scan_permits: Semaphore::new(MAX_SCANS),
+            scan_waiters: Rc::default(),
             is_stopping: Sender::new(false),
         }))
     }
@@ -135,7 +138,7 @@ impl EtcdServer {
         if stream.prefix == PREFACE {
             grpc::serve(stream, ctx).await
         } else {
-            gateway::serve(stream, ctx).await
+            http1::serve(stream, ctx).await
         }
     }
 }

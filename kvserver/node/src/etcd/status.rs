@@ -82,6 +82,12 @@ impl Status {
         Status::new(Code::Canceled, "the caller has disconnected")
     }
 
+    /// The error for a caller that has stopped reading.
+    pub(crate) fn unread() -> Status {
+        let text = "the response was not read in time, and other reads need its memory; retry it";
+        Status::new(Code::Unavailable, text)
+    }
+
     /// The error for a missing leader.
     pub(crate) fn no_leader() -> Status {
         Status::new(Code::Unavailable, "etcdserver: no leader")
@@ -91,6 +97,12 @@ impl Status {
 impl From<&Status> for RequestOutcome {
     fn from(status: &Status) -> RequestOutcome {
         status.outcome
+    }
+}
+
+impl From<h2::Error> for Status {
+    fn from(_: h2::Error) -> Status {
+        Status::disconnected()
     }
 }
 

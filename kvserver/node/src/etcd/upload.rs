@@ -5,12 +5,11 @@
 //! its data would fill the HTTP/2 window that the admitted requests on its connection need.
 
 use crate::etcd::context::ServerContext;
-use crate::etcd::encoded::STALL_TIMEOUT;
+use crate::etcd::exchange::unless_stalled;
 use crate::etcd::status::Status;
 use crate::requests::capacity::Capacity;
 use crate::requests::store_server::RequestSlot;
 use kv_cluster::protocol::NodeError;
-use tokio::time::timeout;
 
 /// Requests up to this size are always admitted.
 pub(super) const SMALL_REQUEST_BYTES: usize = 64 << 10;
@@ -33,19 +32,13 @@ impl ServerContext {
 }
 
 /// Waits for `data`, the next piece of a request. A large request, which has an `upload`, fails if
-/// its caller sends nothing for [`STALL_TIMEOUT`] while the memory for uploads is used up.
+/// its caller stalls while the memory for uploads is used up.
 pub(super) async fn receive<T>(
     upload: Option<&Upload<'_>>,
     data: impl Future<Output = T>,
 ) -> Result<T, Status> {
-    let mut data = std::pin::pin!(data);
+    let data = std::pin::pin!(data);
     let Some(Upload { capacity, .. }) = upload else { return Ok(data.await) };
-    loop {
-        if let Ok(data) = Box::pin(timeout(STALL_TIMEOUT, &mut data)).await {
-            return Ok(data);
-        }
-        if capacity.waiting_bytes.get() >= capacity.max_waiting_bytes() {
-            return Err(NodeError::Busy.into());
-        }
-    }
+    let is_full = || capacity.waiting_bytes.get() >= capacity.max_waiting_bytes();
+    Ok(unless_stalled(data, is_full).await.ok_or(NodeError::Busy)?)
 }

@@ -187,8 +187,7 @@ impl QueuedResponse {
     ) -> Result<(), Status> {
         // Encode a small protobuf response only once for all watches.
         let lengths = self.events.iter().map(|event| event_length(event, self.with_previous));
-        let is_shared = !R::IS_JSON
-            && self.ids.len() > 1
+        let is_shared = self.ids.len() > 1
             && self.events.len() <= STEP
             && lengths.sum::<usize>() <= MAX_RESPONSE_BYTES;
         if is_shared {

@@ -21,7 +21,6 @@ use raft_wal::Wal;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 /// Another member's memory quota.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,8 +43,6 @@ pub(crate) struct Capacity {
     pub(crate) waiting_bytes: Rc<Cell<usize>>,
     /// The limit for the pairs or events in one response, without their keys and values.
     pub(crate) max_result_bytes: usize,
-    /// One permit per byte of the large watch responses that are held as JSON.
-    pub(crate) watch_lines: Arc<Semaphore>,
     /// The lowest quota of the other voters.
     pub(crate) member_quota: Cell<Option<MemberQuota>>,
     /// A voter that reports that it is full, with the size of the data when it began to.
@@ -75,7 +72,6 @@ impl Capacity {
             // A proposed write exists in several copies.
             queue_bytes: (quota / 8).clamp(4 << 20, 128 << 20),
             max_result_bytes,
-            watch_lines: Semaphore::new(max_result_bytes.min(Semaphore::MAX_PERMITS)).into(),
             member_quota: Cell::default(),
             alarm: Cell::default(),
             is_voter: Cell::new(true),

@@ -8,13 +8,16 @@ use labrpc::context;
 use labrpc::tcp::Stream;
 use real_tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use scenario::Scenario;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub(super) const CASES: &[Scenario] = &[
     case!(2, leaked_connections_shut_out_neither_clients_nor_servers),
     case!(1, idle_connections_are_closed_before_those_with_a_call),
+    case!(2, a_change_of_members_continues_without_its_caller),
+    case!(3, a_connection_outlasts_its_watch),
+    case!(1, stalled_watchers_neither_delay_nor_split_responses),
     case!(1, each_watch_response_is_one_chunk),
 ];
 
@@ -120,6 +123,61 @@ async fn idle_connections_are_closed_before_those_with_a_call(servers: &Servers)
     assert_eq!([watch.next_events().await, watch.next_events().await], [0, 1]);
     keep_alive.send_message(&LeaseKeepAliveRequest::default());
     keep_alive.next::<LeaseKeepAliveResponse>().await.expect("the stream is open");
+}
+
+async fn a_change_of_members_continues_without_its_caller(servers: &Servers) {
+    servers.start().await;
+    write(servers, "a", 1).await.expect("there is a leader");
+    servers.machine(2).kill();
+    let mut gateway = Gateway::connect(servers).await;
+    let add = gateway.post("cluster/member/add", r#"{"peerURLs":["http://host3:1"]}"#);
+    timeout(Duration::from_millis(100), add).await.expect_err("there is no quorum");
+    drop(gateway);
+    sleep(Duration::from_millis(100)).await;
+
+    servers.restart(2, |_| {}).await;
+    sleep(Duration::from_secs(10)).await;
+    let list = servers.json(1, "cluster/member/list", &json!({})).await.expect("s1 is running");
+    assert_eq!(list["members"][2]["ID"], "3");
+}
+
+async fn a_connection_outlasts_its_watch(servers: &Servers) {
+    servers.start().await;
+    let mut watch = Gateway::connect(servers).await;
+    assert!(watch.post("watch", r#"{"create_request":{"key":"YQ=="}}"#).await);
+    // Enabling authentication ends the watch.
+    super::users::add_users(servers).await;
+    let mut body = String::new();
+    while !body.ends_with("\r\n0\r\n\r\n") {
+        assert!(watch.0.read_line(&mut body).await.is_ok_and(|count| count > 0), "{body}");
+    }
+    assert!(body.contains(r#""grpc_code":14"#), "{body}");
+    assert!(watch.is_served().await);
+}
+
+async fn stalled_watchers_neither_delay_nor_split_responses(servers: &Servers) {
+    servers.start_all(|settings| settings.memory_quota = Some(32 << 20)).await;
+    let create = r#"{"create_request":{"key":"AA==","range_end":"AA==","prev_kv":true,"filters":["NOPUT"]}}"#;
+    let mut watches = Vec::new();
+    for _ in 0..3 {
+        let mut watch = Gateway::connect(servers).await;
+        assert!(watch.post("watch", create).await);
+        assert_eq!(watch.next_events().await, 0);
+        watches.push(watch);
+    }
+
+    // An eighth of the quota would hold the first response once, and the second not at all.
+    for (count, bytes) in [(40, 40_000), (4, 800_000)] {
+        for key in 0..count {
+            write(servers, &key.to_string(), bytes).await.expect("it is within the quota");
+        }
+        let delete = Operation::Delete(Delete { keys: Keys::all(), previous: false });
+        execute(servers, Command::Do(delete)).await.expect("there is a leader");
+        for watch in watches.iter_mut().rev() {
+            let events = timeout(Duration::from_secs(2), watch.next_events()).await;
+            assert_eq!(events.ok(), Some(count));
+        }
+    }
 }
 
 async fn each_watch_response_is_one_chunk(servers: &Servers) {

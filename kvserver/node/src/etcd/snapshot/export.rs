@@ -9,15 +9,16 @@ use super::users;
 use crate::etcd::MAX_SCANS;
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair_message;
-use crate::etcd::exchange::ResponseStream;
+use crate::etcd::encoded::off_thread;
+use crate::etcd::exchange::{ResponseStream, unless_stalled};
 use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
 use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
 use kv_store::auth::Auth;
 use kv_store::{Head, KeyHistory, LeaseId, Next, Requirement, Revision, Snapshot, Store, Version};
-use labrpc::system::run_blocking;
 use prost::Message;
-use std::io;
+use std::pin::pin;
+use std::rc::Rc;
 use tokio::sync::SemaphorePermit;
 
 /// The size of the parts in which the history is read and sent.
@@ -229,6 +230,7 @@ impl ServerContext {
     async fn reserve_history(&self) -> Result<SemaphorePermit<'_>, Status> {
         // If memory is scarce, take all permits, so that no other scan runs at the same time.
         let count = if self.history_capacity()? < MAX_SCANS as u64 { MAX_SCANS as u32 } else { 1 };
+        let _waiter = self.scan_waiters.clone();
         let permit =
             self.scan_permits.acquire_many(count).await.expect("the semaphore is never closed");
         if self.history_capacity()? == 0 {
@@ -299,9 +301,8 @@ impl ServerContext {
             self.catch_up().await?;
         }
 
-        let (_permit, history) = self.collect_history().await?;
-        let to_status = |error: io::Error| Status::new(Code::Unknown, error.to_string());
-        let database = run_blocking(move || history.into_database()).await.map_err(to_status)?;
+        let (permit, history) = self.collect_history().await?;
+        let database = off_thread(move || history.into_database()).await?;
 
         // Encode and hash each part on another thread. The hash follows the last part.
         let mut remaining_bytes = database.size();
@@ -320,12 +321,14 @@ impl ServerContext {
             };
 
             let part;
-            (part, chunks, hash) = run_blocking(next_part).await.map_err(to_status)?;
+            (part, chunks, hash) = off_thread(next_part).await?;
             remaining_bytes -= part.len() as u64;
-            responses
-                .send(SnapshotResponse { header: None, remaining_bytes, blob: part.into() })
-                .await?;
+            let response = SnapshotResponse { header: None, remaining_bytes, blob: part.into() };
+            let has_waiters = || Rc::strong_count(&self.scan_waiters) > 1;
+            let sent = unless_stalled(pin!(responses.send(response)), has_waiters).await;
+            sent.ok_or_else(Status::unread)??;
         }
+        drop((chunks, permit));
 
         let blob = hash.finalize().to_vec().into();
         responses.send(SnapshotResponse { header: None, remaining_bytes, blob }).await

@@ -10,6 +10,9 @@ use tokio::time::sleep;
 pub(super) const CASES: &[Scenario] = &[
     case!(1, a_lock_is_exclusive_and_passes_to_the_next_waiter),
     case!(1, missing_leases_are_reported_as_in_etcd),
+    case!(1, json_numbers_and_bytes_have_several_spellings),
+    case!(3, json_calls_accept_a_token_as_metadata),
+    case!(3, a_json_stream_without_a_login_is_not_taken_for_malformed),
     case!(1, auth_calls_report_no_users),
     case!(1, a_large_range_is_complete_and_consistent),
 ];
@@ -68,6 +71,40 @@ async fn missing_leases_are_reported_as_in_etcd(servers: &Servers) {
     let leased_put = PutRequest { lease: 7, ..put("a", "b") };
     let result = client.call::<PutResponse>("etcdserverpb.KV/Put", &leased_put).await;
     assert_eq!(result, Err((5, "etcdserver: requested lease not found".to_owned())));
+}
+
+async fn json_numbers_and_bytes_have_several_spellings(servers: &Servers) {
+    servers.start().await;
+    for (ttl, is_valid) in [(value!(60.0), true), (value!("6e1"), true), (value!(60.5), false)] {
+        let response = servers.json(1, "lease/grant", &value!({"TTL": ttl})).await;
+        assert_eq!(response.is_ok_and(|lease| lease["TTL"] == "60"), is_valid, "{ttl}");
+    }
+    servers.json(1, "lease/grant", &value!({"ID": 1e17})).await.expect_err("it may be rounded");
+
+    servers.json(1, "kv/put", &value!({"key": "YQ=="})).await.expect("the write succeeds");
+    for key in ["YR==", "Y\r\nQ==\r\n"] {
+        let range = servers.json(1, "kv/range", &value!({"key": key})).await;
+        assert_eq!(range.expect(key)["count"], "1");
+    }
+}
+
+async fn json_calls_accept_a_token_as_metadata(servers: &Servers) {
+    servers.start().await;
+    let token = crate::cases::users::add_users(servers).await;
+    let client = servers.etcd(1).await;
+    for header in ["grpc-metadata-token", "grpc-metadata-authorization"] {
+        assert_eq!(client.http("/v3/auth/status", &[(header, &token)], "{}").await.0, 200);
+    }
+}
+
+async fn a_json_stream_without_a_login_is_not_taken_for_malformed(servers: &Servers) {
+    servers.start().await;
+    crate::cases::users::add_users(servers).await;
+    for (path, body) in [("/v3/lease/keepalive", "{}"), ("/v3/watch", r#"{"progress_request":{}}"#)]
+    {
+        let (status, text) = servers.etcd(1).await.http(path, &[], body).await;
+        assert!(status == 400 && text.contains(r#""grpc_code":3"#), "{status} {text}");
+    }
 }
 
 async fn auth_calls_report_no_users(servers: &Servers) {

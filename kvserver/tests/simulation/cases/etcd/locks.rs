@@ -6,13 +6,17 @@ use kv_testing::etcd::{Client, Stream};
 use labrpc::Sink;
 use labrpc::schema::{Event, Record};
 use scenario::Scenario;
+use serde_json::json;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub(super) const CASES: &[Scenario] = &[
     case!(1, a_handover_wakes_only_the_next_waiter),
+    case!(1, a_cancelled_json_call_leaves_the_queue),
+    case!(1, an_observer_sees_every_proclamation),
+    case!(1, a_leader_that_proclaims_without_its_lease_still_expires),
     case!(1, an_abandoned_retry_leaves_the_queue_unless_it_holds_the_lock),
 ];
 
@@ -85,6 +89,54 @@ async fn a_handover_wakes_only_the_next_waiter(servers: &Servers) {
         sleep(PAUSE).await;
         assert_eq!(read_count.get(), 0, "{method}");
     }
+}
+
+async fn a_cancelled_json_call_leaves_the_queue(servers: &Servers) {
+    servers.start().await;
+    let client = servers.etcd(1).await;
+    for lease in [1, 2] {
+        super::grant_lease(&client, lease).await;
+    }
+    for (method, path) in METHODS.into_iter().zip(["/v3/lock/lock", "/v3/election/campaign"]) {
+        let _holder = join(&client, method, 1).await;
+        let request = json!(LockRequest { name: method.into(), lease: 2 }).to_string();
+        timeout(PAUSE, client.http(path, &[], &request)).await.expect_err("the call waits");
+        sleep(PAUSE).await;
+        assert_eq!(queued_leases(&client, method).await, [1], "{method}");
+    }
+}
+
+async fn elect(client: &Client) -> LeaderKey {
+    super::grant_lease(client, 1).await;
+    let response = join(client, METHODS[1], 1).await.next::<CampaignResponse>().await;
+    response.expect("there is no rival").and_then(|it| it.leader).expect("the field is set")
+}
+
+async fn proclaim(client: &Client, leader: LeaderKey) {
+    let request = ProclaimRequest { leader: Some(leader), value: "v".into() };
+    let response = client.call::<ProclaimResponse>("v3electionpb.Election/Proclaim", &request);
+    response.await.expect("it leads");
+}
+
+async fn an_observer_sees_every_proclamation(servers: &Servers) {
+    servers.start().await;
+    let client = servers.etcd(1).await;
+    let mut observer = client.open("v3electionpb.Election/Observe").await;
+    observer.send_message(&LeaderRequest { name: METHODS[1].into() });
+    let leader = elect(&client).await;
+    futures::future::join_all((0..20).map(|_| proclaim(&client, leader.clone()))).await;
+    for version in 1..=21 {
+        let response = observer.next::<LeaderResponse>().await.expect("the stream continues");
+        assert_eq!(response.and_then(|it| it.kv).map(|pair| pair.version), Some(version));
+    }
+}
+
+async fn a_leader_that_proclaims_without_its_lease_still_expires(servers: &Servers) {
+    servers.start().await;
+    let client = servers.etcd(1).await;
+    proclaim(&client, LeaderKey { lease: 0, ..elect(&client).await }).await;
+    sleep(Duration::from_secs(70)).await;
+    assert!(queued_leases(&client, METHODS[1]).await.is_empty());
 }
 
 async fn an_abandoned_retry_leaves_the_queue_unless_it_holds_the_lock(servers: &Servers) {

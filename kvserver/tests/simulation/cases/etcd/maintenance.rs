@@ -7,11 +7,12 @@ use kv_node::etcd::messages::*;
 use scenario::Scenario;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, servers_report_equal_hashes_and_move_the_leader),
     case!(3, an_etcd_snapshot_restores_keys_leases_and_users),
+    case!(1, stalled_snapshots_end_only_when_another_scan_waits),
     case!(3, an_election_passes_to_the_next_candidate_when_the_leader_resigns_or_expires),
     case!(1, old_revisions_are_compacted_by_count_and_by_age),
 ];
@@ -90,6 +91,27 @@ async fn an_etcd_snapshot_restores_keys_leases_and_users(servers: &Servers) {
     servers.wait_for_members(&[1, 2, 3]).await;
     let token = log_in(servers, "root", "secret").await.expect("the password is the same");
     assert_eq!(read_contents(&token).await, before);
+}
+
+async fn stalled_snapshots_end_only_when_another_scan_waits(servers: &Servers) {
+    servers.start().await;
+    for key in ["YQ==", "Yg==", "Yw=="] {
+        let put = json!({"key": key, "value": "eHh4".repeat(100_000)});
+        servers.json(1, "kv/put", &put).await.expect("the write succeeds");
+    }
+    let open = async || servers.etcd(1).await.open("etcdserverpb.Maintenance/Snapshot").await;
+    let mut paused = open().await;
+    let _stalled = open().await;
+    sleep(Duration::from_secs(10)).await;
+    while paused.next::<SnapshotResponse>().await.expect("nobody has waited").is_some() {}
+
+    let _also_stalled = open().await;
+    sleep(Duration::from_secs(1)).await;
+    let scans = async {
+        servers.json(1, "maintenance/hashkv", &json!({})).await.expect("there is memory");
+        super::download_snapshot(&servers.etcd(1).await, &[]).await;
+    };
+    timeout(Duration::from_secs(10), scans).await.expect("a stalled snapshot makes room");
 }
 
 async fn an_election_passes_to_the_next_candidate_when_the_leader_resigns_or_expires(

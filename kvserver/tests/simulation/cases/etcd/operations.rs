@@ -82,6 +82,11 @@ async fn added_members_count_only_once_they_run_and_learners_only_once_promoted(
         expect_error("add", value!({"peerURLs": ["kv:7001"]})).await,
         "etcdserver: given member URLs are invalid"
     );
+    let moved = |id| value!({"ID": id, "peerURLs": ["http://elsewhere:1"]});
+    call_member_api(servers, 1, "update", &moved(1)).await.expect("the URL is new");
+    for verb in ["add", "update"] {
+        assert_eq!(expect_error(verb, moved(2)).await, "etcdserver: Peer URLs already exists");
+    }
     assert!(expect_error("promote", value!({"ID": 2})).await.ends_with("in sync with leader"));
 
     servers.add(2, |_| {}).await;
