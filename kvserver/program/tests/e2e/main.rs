@@ -2,6 +2,8 @@
 //! options, signals and sockets.
 
 mod access;
+#[cfg(unix)]
+mod data_directory;
 mod dev;
 #[cfg(target_os = "linux")]
 mod full_store;
