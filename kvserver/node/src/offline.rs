@@ -7,6 +7,7 @@ use crate::settings::Settings;
 use crate::storage::cluster_files::{read_cluster, write_cluster};
 use crate::storage::directory::DataDir;
 use crate::storage::member_file::MemberFile;
+use crate::storage::origin;
 use futures::FutureExt;
 use raft::core::{Index, Term};
 use raft::storage::Store;
@@ -53,6 +54,8 @@ pub fn member_files(settings: &Settings) -> Vec<PathBuf> {
 pub fn last_entry(settings: &Settings) -> Result<(Term, Index), StartError> {
     let log = in_directory(settings, async |dir| {
         let (mut wal, _) = open(dir, settings)?;
+        // Recovery does not need that file, so its damage must not stop this.
+        let _ = origin::record_inspection(dir, wal.incarnation());
         Ok(wal.load().log)
     })?;
     Ok((log.last_term(), log.last_index()))

@@ -169,6 +169,18 @@ pub(crate) fn record_clean_shutdown(dir: &DataDir) -> io::Result<()> {
     origin.write(dir)
 }
 
+/// Records that the log was opened only to read it. The log counts that as a start, which would
+/// otherwise look like one that crashed.
+pub(crate) fn record_inspection(dir: &DataDir, incarnation: u32) -> io::Result<()> {
+    let mut origin = Origin::read(dir)?;
+    if origin.last_clean_shutdown != Some(incarnation - 1) {
+        return Ok(());
+    }
+    origin.last_clean_shutdown = Some(incarnation);
+    // A copy keeps the original's identities, and so remains a copy.
+    if origin.is_copied(dir)? { dir.write(FILE, &origin.encode()) } else { origin.write(dir) }
+}
+
 /// See [`adopt`](crate::adopt).
 pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
     let folder = settings.data.display();

@@ -45,7 +45,10 @@ fn data_directory_can_be_recovered_adopted_and_restored() {
     assert!(recover(&settings).is_err(), "the server is running");
     cluster.stop(1);
 
+    // Looking at the original or at its copy does not count as a start.
+    last_entry(&settings).expect("the server is stopped");
     let copy_settings = copy(&cluster, "copy");
+    last_entry(&copy_settings).expect("the copy is complete");
     let error = ServerThread::start(copy_settings.clone())
         .err()
         .expect("the server refuses the directory")

@@ -17,6 +17,8 @@ use std::{env, fmt, fs, thread};
 
 /// Rows mostly wait for timers.
 const CONCURRENT_ROWS: usize = 6;
+/// A segment with no more content than this is a spare one.
+const SEGMENT_HEADER_BYTES: usize = 4096;
 const DATA_DIRECTORY: &str = "kv-data";
 
 #[derive(Clone, Copy, Debug)]
@@ -176,7 +178,8 @@ fn assert_can_lead(machines: &mut Machines, server: usize) {
 
 fn assert_has_remedy(message: &str) {
     let text = message.to_lowercase();
-    let remedies = ["replace", "restore", "delete", "copy ", "move ", "`kv", "`--"];
+    let remedies =
+        ["replace", "restore", "delete", "correct ", "copy th", "copy it", "move ", "run `", "`--"];
     assert!(remedies.iter().any(|remedy| text.contains(remedy)), "no remedy: {message}");
 }
 
@@ -185,6 +188,7 @@ fn assert_nothing_is_destroyed(before: &Files, after: &Files, outcome: &Outcome)
     for (path, content) in before {
         let must_stay = match path.extension().and_then(|extension| extension.to_str()) {
             Some("pem") => true,
+            Some("segment") if content.start.len() <= SEGMENT_HEADER_BYTES => false,
             Some("segment" | "snapshot") => matches!(outcome, Outcome::Refused(_)),
             _ => false,
         };
