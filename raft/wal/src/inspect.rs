@@ -9,6 +9,7 @@
 use crate::error::io_context;
 use crate::files::{Folder, RealFolder};
 use crate::identity::{self, IdentityFile};
+use crate::open::read_identity;
 use crate::record::{KeptSnapshots, Record, Records};
 use crate::scan::{choose_snapshot, read_segment, scan_log};
 use crate::segment::{HEAD, Segment};
@@ -67,9 +68,9 @@ pub struct SnapshotInfo {
 /// Returns the number of times that a data directory has been opened.
 ///
 /// # Errors
-/// Returns an error if its identity cannot be read.
+/// Returns an error if its identity cannot be read, or is missing although there is a log.
 pub fn incarnation(folder: &dyn Folder) -> Result<u32, OpenError> {
-    Ok(IdentityFile::read(folder)?.map_or(0, |owner| owner.incarnation))
+    Ok(read_identity(folder)?.map_or(0, |owner| owner.incarnation))
 }
 
 /// Reads a data directory and checks its contents.

@@ -65,7 +65,7 @@ pub(crate) fn open(
     identity: &Identity,
     options: &Options,
 ) -> Result<OpenLog, OpenError> {
-    let owner = match IdentityFile::read(&**folder)? {
+    let owner = match read_identity(&**folder)? {
         Some(owner) => owner,
         None => init_identity(&**folder, identity)?,
     };
@@ -117,18 +117,27 @@ pub(crate) fn open(
     Ok(OpenLog { write_buffer, log, housekeeper, saved, entries, incarnation: owner.incarnation })
 }
 
-/// Initializes the identity of a directory that does not belong to a server yet.
-fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFile, OpenError> {
-    let io_error = |error| io_context("use", &folder.path(""))(error);
-    let names = folder.names().map_err(io_error)?;
+/// Reads the identity; `None` only if there is no log either.
+pub(crate) fn read_identity(folder: &dyn Folder) -> Result<Option<IdentityFile>, OpenError> {
+    if let Some(owner) = IdentityFile::read(folder)? {
+        return Ok(Some(owner));
+    }
+    let names = match folder.names() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        names => names.map_err(io_context("use", &folder.path("")))?,
+    };
     if names.iter().any(|name| holds_data(name) || name == FREE_SEGMENT) {
         let reason = "the file is missing, but the directory contains a log";
         return Err(file_error(folder, identity::FILE, None, reason.into()));
     }
+    Ok(None)
+}
 
+/// Initializes the identity of a directory that does not belong to a server yet.
+fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFile, OpenError> {
     let owner = IdentityFile {
         identity: identity.clone(),
-        disk: folder.random_u64().map_err(io_error)?,
+        disk: folder.random_u64().map_err(io_context("use", &folder.path("")))?,
         incarnation: 0,
     };
     owner.write(folder)?;

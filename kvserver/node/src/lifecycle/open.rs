@@ -126,9 +126,9 @@ fn has_lost_log(dir: &DataDir, stored: Option<&StoredCluster>) -> Result<bool, S
 
 fn lost_log_error(Settings { me, data, .. }: &Settings) -> StartError {
     StartError::Other(format!(
-        "{me} has used {}, but its log is missing, or the log's file `identity`. If the other \
-         servers are running, start one with a new ID, an empty data directory, `--cluster-join` \
-         and `--cluster-replace {me}`. Otherwise move the directory away, and restore a backup",
+        "{me} has used {}, but its log is missing. If the other servers are running, start one \
+         with a new ID, an empty data directory, `--cluster-join` and `--cluster-replace {me}`. \
+         Otherwise move the directory away, and restore a backup",
         data.display()
     ))
 }

@@ -198,10 +198,11 @@ fn assert_nothing_is_destroyed(before: &Files, after: &Files, outcome: &Outcome)
 }
 
 #[test]
-fn a_server_refuses_an_older_copy_of_its_directory() {
-    let pattern = "kv-data/ID".to_owned();
-    let outcome = check(&Row { setup: Setup::Tokens, server: 1, pattern, damage: Damage::Older });
-    assert!(matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+fn a_server_names_the_file_that_it_misses() {
+    let pattern = "kv-data/ID/identity".to_owned();
+    let outcome = check(&Row { setup: Setup::Tokens, server: 1, pattern, damage: Damage::Removed });
+    let Outcome::Refused(message) = outcome else { panic!("the server has rejoined") };
+    assert!(message.contains("identity: the file is missing"), "{message}");
 }
 
 #[test]
