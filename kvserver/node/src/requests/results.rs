@@ -52,7 +52,7 @@ impl StoreServer {
             let step = self.with_store(|store| scan.step(copy.unwrap_or(store), budget));
             self.check_result_size(scan.bytes())?;
             match step {
-                Ok(Some(answer)) => return Ok(Ok(answer)),
+                Ok(Some(answer)) => return check_message_size(&answer).map(|()| Ok(answer)),
                 Err(error) => return Ok(Err(error)),
                 Ok(None) => {}
             }
@@ -83,7 +83,6 @@ impl StoreServer {
         // invalid, the write itself reports that.
         let mut measured_pairs = 0;
         if let Ok(answer) = self.scan(operation.dry_run(), None).await? {
-            check_message_size(&answer)?;
             measured_pairs = answer.pair_bytes() / size_of::<Pair>();
         }
 

@@ -15,7 +15,7 @@ use crate::replication::{
     Tracer,
 };
 use crate::requests::capacity::Capacity;
-use crate::requests::message_size::check_message_size;
+use crate::requests::message_size::may_exceed_message;
 use crate::requests::node_machine::NodeMachine;
 use crate::requests::result_memory::{ResultMemory, SmallResults};
 use futures::future::{Either, select};
@@ -104,7 +104,7 @@ pub(crate) fn value_outcome(pair: Option<&Pair>) -> KvOutcome {
 }
 
 /// Returns the response for a request that was not applied.
-fn not_applied(reason: Refusal) -> Response {
+pub(super) fn not_applied(reason: Refusal) -> Response {
     Response::Refused { why: reason, taken: false }
 }
 
@@ -302,20 +302,14 @@ impl StoreServer {
         Arrival { op, is_get }
     }
 
-    /// Refuses a request without processing it.
-    pub(crate) fn refuse(
+    /// Responds to a request without processing it, and records that.
+    pub(crate) fn reject(
         &self,
         request: &Request,
         forwarded_by: Option<Server>,
-        reason: Refusal,
+        response: Response,
     ) -> Response {
         let arrival = self.record_arrival(request, forwarded_by);
-        self.record_response(arrival, not_applied(reason))
-    }
-
-    /// Records the response to a request that its caller is not allowed to make.
-    pub(crate) fn deny(&self, request: &Request, response: Response) -> Response {
-        let arrival = self.record_arrival(request, None);
         self.record_response(arrival, response)
     }
 
@@ -471,8 +465,9 @@ impl StoreServer {
             _ => None,
         };
         let is_operation = operation.is_some();
+        let may_be_large = |pairs| pairs >= LARGE_RESULT as u64 || may_exceed_message(pairs);
         let mut memory = match operation {
-            Some(operation) if operation.max_pairs() >= LARGE_RESULT as u64 => {
+            Some(operation) if may_be_large(operation.max_pairs()) => {
                 Box::pin(self.reserve_results(operation)).await?
             }
             _ => ResultMemory::default(),
@@ -523,9 +518,6 @@ impl StoreServer {
         }
 
         let answer = self.scan(operation.clone(), None).await?;
-        if let Ok(answer) = &answer {
-            check_message_size(answer)?;
-        }
         let is_one_key = false;
         finish_get(traced, || read_outcome(&answer, is_one_key));
         Ok(answer)

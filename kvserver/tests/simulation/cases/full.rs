@@ -24,11 +24,13 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, deleted_keys_do_not_keep_the_store_full),
     case!(3, the_quota_of_a_member_counts_while_it_is_down),
     case!(2, a_server_with_too_small_a_quota_joins_only_after_it_is_raised),
+    case!(1, a_server_that_is_outgrown_while_it_catches_up_is_not_promoted),
     case!(2, a_full_cluster_accepts_a_server_with_the_same_quota),
     case!(1, the_quota_of_a_learner_does_not_stop_writes),
     case!(3, newer_commands_work_while_a_member_is_down),
     case!(3, the_limit_on_results_does_not_change_what_a_transaction_does),
     case!(1, a_transaction_is_refused_if_its_response_exceeds_a_message),
+    case!(1, ranges_and_watches_say_that_they_exceed_a_message),
     case!(1, a_watch_ends_at_a_revision_with_too_many_events),
     case!(3, a_snapshot_replaces_the_data_if_there_is_no_memory_for_both),
     case!(1, the_log_gives_way_before_writes_are_refused),
@@ -133,6 +135,24 @@ async fn a_server_with_too_small_a_quota_joins_only_after_it_is_raised(servers: 
     servers.wait_for_voters(1, 3).await;
 }
 
+async fn a_server_that_is_outgrown_while_it_catches_up_is_not_promoted(servers: &Servers) {
+    servers.start_all(|settings| settings.max_entries = 1).await;
+    for _ in 0..200 {
+        write(servers, "a", 1).await.expect("there is no quota");
+    }
+    let slow_link = labrpc_sim::Link::reliable().with_fixed_delay(20);
+    servers.world.sim.link(Server(1).into(), Server(2).into(), |link| *link = slow_link);
+    servers.add(2, |settings| settings.memory_quota = Some(100_000)).await;
+    servers.wait_for_status(|status| status.changing).await;
+    write(servers, "large", 200_000).await.expect("s2 does not vote");
+    sleep(Duration::from_secs(15)).await;
+    write(servers, "a", 1).await.expect("s2 does not vote");
+    servers.wait_for_members(&[1]).await;
+
+    repair(servers).await;
+    servers.wait_for_members(&[1, 2]).await;
+}
+
 async fn a_full_cluster_accepts_a_server_with_the_same_quota(servers: &Servers) {
     servers.start_all(|settings| settings.memory_quota = Some(100_000)).await;
     write(servers, "large", 200_000).await.expect("there is space");
@@ -213,11 +233,39 @@ async fn the_limit_on_results_does_not_change_what_a_transaction_does(servers: &
 async fn a_transaction_is_refused_if_its_response_exceeds_a_message(servers: &Servers) {
     servers.start().await;
     write(servers, "large", 200_000).await.expect("there is no quota");
-    let reads = vec![Operation::Read(Read::of(Keys::all())); 100];
-    for operations in [reads.clone(), [vec![put("a", "1", 0)], reads].concat()] {
-        assert_fails_with(execute(servers, transaction(operations)).await, "limit of 16.0 MiB");
+    for keys in [Keys::all(), Keys::One("large".into())] {
+        let reads = vec![Operation::Read(Read::of(keys)); 100];
+        for operations in [reads.clone(), [vec![put("a", "1", 0)], reads].concat()] {
+            assert_fails_with(execute(servers, transaction(operations)).await, "limit of 16.0 MiB");
+        }
     }
     assert_eq!(servers.read(1, "a", Consistency::Strong).await.as_deref(), Ok(""));
+}
+
+async fn ranges_and_watches_say_that_they_exceed_a_message(servers: &Servers) {
+    servers.disable_judge();
+    servers.start().await;
+    for number in 0..17 {
+        let key = format!("{number:02}{}", "k".repeat(1 << 20));
+        write(servers, &key, 0).await.expect("there is no quota");
+    }
+    let node = servers.node(1);
+    let range = node.find(context(), Read::of(Keys::all()), Consistency::Strong).await;
+    assert_fails_with(range.expect("s1 answers"), "limit of 16.0 MiB");
+
+    let before = write(servers, "a", 1).await.expect("there is no quota");
+    let deletion = execute(servers, Command::Do(delete_all())).await.expect("deletes work");
+    let events =
+        async |keys, from| node.events(context(), keys, Some(from), 0).await.expect("s1 answers");
+    // Ten of the keys fit, but only without their previous pairs.
+    for (keys, count, next) in
+        [(Keys::all(), 1, deletion), (Keys::with_prefix(b"0"), 10, deletion + 1)]
+    {
+        let Ok(Ok(batch)) = events(keys, before).await else { panic!("these events fit") };
+        assert_eq!((batch.events.len(), batch.next), (count, next));
+    }
+    let advice = format!("watch from revision {}", deletion + 1);
+    assert_fails_with(events(Keys::all(), deletion).await, &advice);
 }
 
 async fn a_watch_ends_at_a_revision_with_too_many_events(servers: &Servers) {

@@ -18,11 +18,12 @@ use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connections),
     case!(3, only_the_key_that_a_member_uses_has_its_rights),
+    case!(3, a_key_that_is_replaced_without_a_restart_loses_its_rights),
     case!(3, an_unused_certificate_may_only_join),
     case!(3, a_server_that_missed_a_removal_does_not_write_for_the_removed_one),
     case!(3, a_new_server_joins_although_the_leader_that_announced_it_is_gone),
@@ -160,6 +161,10 @@ async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
     let certificates = start(servers).await;
     let old_tls = steal_certificate(certificates, "s3");
     for changes_address in [false, true] {
+        let tls = certificates.client(Some("s3"));
+        let hello = server_hello(servers, 3, &tls).await;
+        let (mut open_stream, reply) = send_hello(servers, 1, &hello, &tls).await;
+        reply.answer.expect("s3 uses this key");
         servers.stop(3).await;
         // The next start issues a new key.
         fs::remove_dir_all(certificates.folder("s3")).expect("the directory can be deleted");
@@ -171,9 +176,33 @@ async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
         put(&connect(servers, 3, &new_tls)).await.expect("the certificate is a member's");
         while put(&connect(servers, 1, &new_tls)).await.is_err() {}
         assert!(put(&connect(servers, 1, &old_tls)).await.is_err());
+        // The start of a message, which a member's connection would wait to see completed.
+        let _ = open_stream.write_all(&[0]).await;
+        let end = timeout(Duration::from_secs(3), open_stream.read(&mut [0])).await;
+        assert!(matches!(end, Ok(Ok(0) | Err(_))), "{end:?}");
         if !changes_address {
             assert_refused_as_server(servers, &server_hello(servers, 3, &new_tls).await, &old_tls)
                 .await;
+        }
+    }
+}
+
+async fn a_key_that_is_replaced_without_a_restart_loses_its_rights(servers: &Servers) {
+    let certificates = start(servers).await;
+    for (name, others) in [("s3", [1, 2]), ("s1", [2, 3])] {
+        // Let the servers open all their connections.
+        sleep(Duration::from_secs(10)).await;
+        let old_tls = steal_certificate(certificates, name);
+        let clients = others.map(|server| connect(servers, server, &old_tls));
+        for client in &clients {
+            put(client).await.expect("the certificate is a member's");
+        }
+
+        fs::remove_dir_all(certificates.folder(name)).expect("the directory can be deleted");
+        certificates.files(name);
+        sleep(Duration::from_secs(15)).await;
+        for client in &clients {
+            assert!(put(client).await.is_err(), "the old key of {name} still works");
         }
     }
 }
