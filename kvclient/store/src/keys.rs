@@ -17,6 +17,9 @@ pub enum Keys {
 impl Keys {
     /// Returns the range of all keys with this prefix.
     pub fn with_prefix(prefix: &[u8]) -> Keys {
+        if prefix.is_empty() {
+            return Keys::all();
+        }
         // The range ends at the prefix with its last byte incremented. Trailing 0xff bytes cannot
         // be incremented and are dropped; if there are no others, the range has no end.
         let last = prefix.iter().rposition(|byte| *byte != u8::MAX);

@@ -202,6 +202,9 @@ impl Operation {
             Operation::Delete(delete) if delete.previous => {
                 Operation::Read(Read::of(delete.keys.clone()))
             }
+            Operation::Put(put) if put.previous => {
+                Operation::Read(Read::of(Keys::One(put.key.clone())))
+            }
             Operation::Put(_) | Operation::Delete(_) => Operation::Txn(Txn::default()),
             Operation::Txn(txn) => Operation::Txn(Txn {
                 compare: txn.compare.clone(),

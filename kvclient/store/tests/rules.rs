@@ -57,6 +57,25 @@ fn a_deletion_can_be_watched_at_the_compacted_revision() {
 }
 
 #[test]
+fn every_key_has_the_empty_prefix() {
+    let mut store = Store::default();
+    store.execute(&put("\0", b"1")).expect("the put is valid");
+    let answer = store.read(&Read::of(Keys::with_prefix(b""))).expect("the read is valid");
+    assert!(matches!(answer.done, Done::Read(ReadResult { count: 1, .. })));
+}
+
+#[test]
+fn a_dry_run_finds_the_previous_pair_of_a_put() {
+    let mut store = Store::default();
+    store.execute(&put("a", b"1")).expect("the put is valid");
+    for previous in [false, true] {
+        let put = Operation::Put(Put { previous, ..Put::new("a", "2") });
+        let answer = store.execute_read_only(&put.dry_run()).expect("the read is valid");
+        assert_eq!(answer.pair_bytes() > 0, previous);
+    }
+}
+
+#[test]
 fn nested_transactions_share_the_operation_limit() {
     let nested_txn = |outer: usize, inner: usize| {
         let read = Operation::Read(Read::of(Keys::all()));

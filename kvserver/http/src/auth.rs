@@ -3,7 +3,10 @@
 use crate::App;
 use crate::answer::{ApiError, json};
 use crate::body::collect;
-use axum::extract::{FromRequestParts, Path, Request};
+use crate::conditions::NoBody;
+use crate::query::Names;
+use axum::body::Body;
+use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
@@ -67,17 +70,16 @@ pub(crate) async fn token(app: App) -> Result<Response, ApiError> {
 }
 
 /// Reads a new password from the body; `None` if it is `null`.
-async fn read_password(app: &App, request: Request) -> Result<Option<Secret<String>>, ApiError> {
+async fn read_password(app: &App, body: Body) -> Result<Option<Secret<String>>, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Body {
+    struct NewPassword {
         #[serde(deserialize_with = "Option::deserialize")]
         password: Option<String>,
     }
-    let (parts, body) = request.into_parts();
     // The parser's message could quote the password.
-    match serde_json::from_slice(&collect(app, &parts.headers, body).await?) {
-        Ok(Body { password }) if password.as_deref() != Some("") => Ok(password.map(Secret)),
+    match serde_json::from_slice(&collect(app, body).await?) {
+        Ok(NewPassword { password }) if password.as_deref() != Some("") => Ok(password.map(Secret)),
         _ => Err(ApiError::bad_request(
             r#"expected {"password":"…"}, or {"password":null} for a new user who logs in with a certificate"#,
         )),
@@ -86,60 +88,84 @@ async fn read_password(app: &App, request: Request) -> Result<Option<Secret<Stri
 
 pub(crate) async fn add_user(
     app: App,
-    Path(user): Path<String>,
-    request: Request,
+    Names(user): Names<String>,
+    body: Body,
 ) -> Result<Response, ApiError> {
-    send(&app, AuthRequest::AddUser(user, read_password(&app, request).await?)).await
+    send(&app, AuthRequest::AddUser(user, read_password(&app, body).await?)).await
 }
 
 pub(crate) async fn set_password(
     app: App,
-    Path(user): Path<String>,
-    request: Request,
+    Names(user): Names<String>,
+    body: Body,
 ) -> Result<Response, ApiError> {
-    let password = read_password(&app, request)
+    let password = read_password(&app, body)
         .await?
         .ok_or(ApiError::bad_request("the password must not be null"))?;
+
+    // Like etcd, the store silently ignores the password of a user who has none.
+    let response = app.await_response(app.node.auth(context(), AuthRequest::Overview)).await??;
+    if let AuthResponse::Overview(overview) = response
+        && overview.users.get(&user).is_some_and(|existing| !existing.password)
+    {
+        return Err(ApiError::bad_request(
+            "cannot set a password: this user logs in only with a certificate. Delete the user and \
+             add it again",
+        ));
+    }
     send(&app, AuthRequest::SetPassword(user, password)).await
 }
 
-pub(crate) async fn delete_user(app: App, Path(user): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn delete_user(
+    app: App,
+    Names(user): Names<String>,
+    _: NoBody,
+) -> Result<Response, ApiError> {
     change(&app, AuthChange::DeleteUser { user }).await
 }
 
 pub(crate) async fn grant_role(
     app: App,
-    Path((user, role)): Path<(String, String)>,
+    Names((user, role)): Names<(String, String)>,
+    _: NoBody,
 ) -> Result<Response, ApiError> {
     change(&app, AuthChange::GrantRole { user, role }).await
 }
 
 pub(crate) async fn revoke_role(
     app: App,
-    Path((user, role)): Path<(String, String)>,
+    Names((user, role)): Names<(String, String)>,
+    _: NoBody,
 ) -> Result<Response, ApiError> {
     change(&app, AuthChange::RevokeRole { user, role }).await
 }
 
-pub(crate) async fn add_role(app: App, Path(role): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn add_role(
+    app: App,
+    Names(role): Names<String>,
+    _: NoBody,
+) -> Result<Response, ApiError> {
     change(&app, AuthChange::AddRole { role }).await
 }
 
-pub(crate) async fn delete_role(app: App, Path(role): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn delete_role(
+    app: App,
+    Names(role): Names<String>,
+    _: NoBody,
+) -> Result<Response, ApiError> {
     change(&app, AuthChange::DeleteRole { role }).await
 }
 
-async fn read_permission(app: &App, request: Request) -> Result<(Option<Access>, Keys), ApiError> {
-    let (parts, body) = request.into_parts();
-    parse_permission(&collect(app, &parts.headers, body).await?).map_err(ApiError::invalid)
+async fn read_permission(app: &App, body: Body) -> Result<(Option<Access>, Keys), ApiError> {
+    parse_permission(&collect(app, body).await?).map_err(ApiError::invalid)
 }
 
 pub(crate) async fn grant(
     app: App,
-    Path(role): Path<String>,
-    request: Request,
+    Names(role): Names<String>,
+    body: Body,
 ) -> Result<Response, ApiError> {
-    let (access, keys) = read_permission(&app, request).await?;
+    let (access, keys) = read_permission(&app, body).await?;
     let access = access
         .ok_or(ApiError::bad_request("`access` is missing; expected read, write or readwrite"))?;
     change(&app, AuthChange::GrantPermission { role, permission: Permission { access, keys } })
@@ -148,9 +174,9 @@ pub(crate) async fn grant(
 
 pub(crate) async fn revoke(
     app: App,
-    Path(role): Path<String>,
-    request: Request,
+    Names(role): Names<String>,
+    body: Body,
 ) -> Result<Response, ApiError> {
-    let (_, keys) = read_permission(&app, request).await?;
+    let (_, keys) = read_permission(&app, body).await?;
     change(&app, AuthChange::RevokePermission { role, keys }).await
 }

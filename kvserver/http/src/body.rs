@@ -3,11 +3,10 @@
 use crate::App;
 use crate::answer::ApiError;
 use crate::query::Query;
-use axum::body::{Body, Bytes};
+use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::Request;
-use axum::http::header::CONTENT_LENGTH;
+use axum::http::StatusCode;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode};
 use futures::StreamExt;
 use kv_cluster::protocol::MAX_REQUEST_BYTES;
 use tokio::sync::OwnedSemaphorePermit;
@@ -53,15 +52,13 @@ pub(crate) async fn collect_for_write(
 ) -> Result<(Parts, Bytes), ApiError> {
     let (parts, body) = request.into_parts();
     Query::parse_for_write(&parts.uri)?;
-    let body = collect(app, &parts.headers, body).await?;
+    let body = collect(app, body).await?;
     Ok((parts, body))
 }
 
 /// Reads a complete body, enforcing the size and time limits.
-pub(crate) async fn collect(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, ApiError> {
-    let declared_length =
-        headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-    let limit = declared_length.unwrap_or(MAX_BODY_BYTES as u64);
+pub(crate) async fn collect(app: &App, body: Body) -> Result<Bytes, ApiError> {
+    let limit = body.size_hint().exact().unwrap_or(MAX_BODY_BYTES as u64);
     if limit > MAX_BODY_BYTES as u64 {
         return Err(too_large_error());
     }

@@ -2,10 +2,10 @@
 
 use crate::App;
 use crate::answer::{ApiError, add_index_header, json};
-use crate::conditions::require_empty_body;
-use crate::query::Query;
-use axum::body::{Body, Bytes};
-use axum::extract::Path;
+use crate::body::collect;
+use crate::conditions::NoBody;
+use crate::query::{Names, Query};
+use axum::body::Body;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use kv_cluster::protocol::{Member, NodeError, NodeStatus};
@@ -91,7 +91,7 @@ pub(crate) async fn peers(app: App, uri: Uri) -> Result<Response, ApiError> {
 }
 
 /// Adds a server.
-pub(crate) async fn join(app: App, uri: Uri, body: Bytes) -> Result<Response, ApiError> {
+pub(crate) async fn join(app: App, uri: Uri, body: Body) -> Result<Response, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct JoinRequest {
@@ -101,6 +101,7 @@ pub(crate) async fn join(app: App, uri: Uri, body: Bytes) -> Result<Response, Ap
         instead_of: Option<String>,
     }
     Query::parse(&uri, &[])?;
+    let body = collect(&app, body).await?;
     let JoinRequest { node_id, address, instead_of } = serde_json::from_slice(&body).map_err(|error| {
         ApiError::bad_request(format!(
             r#"expected {{"node_id":"s4","address":"10.0.0.4:7001"}}, with "instead_of":"s3" to replace a server: {error}"#
@@ -116,7 +117,7 @@ pub(crate) async fn join(app: App, uri: Uri, body: Bytes) -> Result<Response, Ap
 }
 
 /// Transfers leadership.
-pub(crate) async fn transfer(app: App, uri: Uri, body: Bytes) -> Result<Response, ApiError> {
+pub(crate) async fn transfer(app: App, uri: Uri, body: Body) -> Result<Response, ApiError> {
     #[derive(Default, Deserialize)]
     #[serde(deny_unknown_fields)]
     struct TransferRequest {
@@ -129,6 +130,7 @@ pub(crate) async fn transfer(app: App, uri: Uri, body: Bytes) -> Result<Response
         index: Index,
     }
     Query::parse(&uri, &[])?;
+    let body = collect(&app, body).await?;
     let request = if body.is_empty() {
         Ok(TransferRequest::default())
     } else {
@@ -149,12 +151,9 @@ pub(crate) async fn transfer(app: App, uri: Uri, body: Bytes) -> Result<Response
 /// Removes a server.
 pub(crate) async fn leave(
     app: App,
-    uri: Uri,
-    Path(name): Path<String>,
-    body: Body,
+    Names(name): Names<String>,
+    _: NoBody,
 ) -> Result<Response, ApiError> {
-    Query::parse(&uri, &[])?;
-    require_empty_body(&app, body).await?;
     let call = app.node.leave(context(), resolve_server(&app, &name).await?);
     change_response(&app, app.await_response(call).await?).await
 }
@@ -188,14 +187,13 @@ async fn change_response(app: &App, outcome: Result<(), NodeError>) -> Result<Re
 }
 
 /// Takes a snapshot now.
-pub(crate) async fn snapshot(app: App, uri: Uri, body: Body) -> Result<Response, ApiError> {
+pub(crate) async fn snapshot(app: App, uri: Uri, _: NoBody) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct SnapshotResponse {
         success: bool,
         index: Index,
     }
     Query::parse(&uri, &[])?;
-    require_empty_body(&app, body).await?;
     let index = app.await_response(app.node.snapshot(context())).await??;
     Ok(json_with_index(StatusCode::OK, index, &SnapshotResponse { success: true, index }))
 }
@@ -219,8 +217,9 @@ impl App {
 }
 
 /// Creates a join token.
-pub(crate) async fn token(app: App) -> Result<Response, ApiError> {
+pub(crate) async fn token(app: App, uri: Uri, _: NoBody) -> Result<Response, ApiError> {
     const TOKEN_TTL_SECONDS: u64 = 3_600;
+    Query::parse(&uri, &[])?;
     let token = app.await_response(app.node.join_token(context(), TOKEN_TTL_SECONDS)).await??;
     Ok(json(
         StatusCode::OK,

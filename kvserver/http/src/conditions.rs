@@ -6,7 +6,7 @@
 use crate::App;
 use crate::answer::ApiError;
 use axum::body::{Body, HttpBody};
-use axum::extract::Request;
+use axum::extract::{FromRequest, Request};
 use axum::http::header::{IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
 use axum::http::{HeaderMap, HeaderName, Method};
 use axum::middleware::Next;
@@ -59,11 +59,23 @@ pub(crate) fn only_if_absent(headers: &HeaderMap) -> bool {
     headers.get(IF_NONE_MATCH).is_some_and(|value| value.as_bytes() == b"*")
 }
 
-/// Rejects a body that would otherwise be ignored. Some clients declare a body but send an empty
-/// one.
-pub(crate) async fn require_empty_body(app: &App, body: Body) -> Result<(), ApiError> {
-    match tokio::time::timeout(app.limits.body, axum::body::to_bytes(body, 0)).await {
-        Ok(Ok(_)) => Ok(()),
+/// Marks a handler that accepts no body.
+pub(crate) struct NoBody;
+
+impl FromRequest<App> for NoBody {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, app: &App) -> Result<NoBody, ApiError> {
+        require_empty_body(app, request.into_body()).await.map(|()| NoBody)
+    }
+}
+
+/// Rejects a body that would otherwise be ignored. Some clients always send one, so it may be empty
+/// JSON.
+async fn require_empty_body(app: &App, body: Body) -> Result<(), ApiError> {
+    const MAX_BYTES: usize = 16;
+    match tokio::time::timeout(app.limits.body, axum::body::to_bytes(body, MAX_BYTES)).await {
+        Ok(Ok(body)) if matches!(body.trim_ascii(), b"" | b"{}" | b"{ }" | b"null") => Ok(()),
         _ => Err(ApiError::bad_request(
             "this request does not accept a body. GET / lists the supported requests",
         )),

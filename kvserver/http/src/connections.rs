@@ -25,6 +25,8 @@ const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection with no traffic for this long is considered dead. Every response takes less than
 /// half this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often a new connection looks for a slot while all are busy.
+const ADMIT_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// What a connection is doing, in eviction order: earlier variants are closed first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,8 +118,6 @@ pub(crate) struct Connections {
     /// One permit per concurrent request.
     permits: Arc<Semaphore>,
     table: Mutex<ConnectionTable>,
-    /// Notified when a connection closes.
-    closed: Notify,
 }
 
 /// A connection that may be closed, unless its usage has changed since it was found.
@@ -141,13 +141,7 @@ struct ConnectionTable {
 impl Connections {
     pub(crate) fn new(limit: usize, reserve: usize) -> Arc<Connections> {
         let permits = Arc::new(Semaphore::new(limit));
-        Arc::new(Connections {
-            limit,
-            reserve,
-            permits,
-            table: Mutex::default(),
-            closed: Notify::new(),
-        })
+        Arc::new(Connections { limit, reserve, permits, table: Mutex::default() })
     }
 
     /// Returns a slot for a new connection, closing another one if necessary.
@@ -160,13 +154,11 @@ impl Connections {
         }
 
         loop {
-            // Register for notifications first, so that a connection that closes in the meantime is
-            // not missed.
-            let closed = self.closed.notified();
             if let Some(slot) = self.try_admit() {
                 return slot;
             }
-            closed.await;
+            // Poll, because there is room once any connection closes, becomes idle or stalls.
+            tokio::time::sleep(ADMIT_RETRY_DELAY).await;
         }
     }
 
@@ -324,7 +316,6 @@ impl Slot {
 impl Drop for Slot {
     fn drop(&mut self) {
         lock(&self.connections.table).open.remove(&self.id);
-        self.connections.closed.notify_waiters();
     }
 }
 

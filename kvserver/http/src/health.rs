@@ -28,6 +28,7 @@ POST              /txn               a transaction: {\"if\":[{\"key\":\"a\",\"va
 GET               /pairs?prefix=a    keys with their revisions; with &revision=7, as of that revision
 GET               /watch?prefix=a    changes as a stream, one per line; with &revision=7, starting there
 POST              /leases            create a lease: {\"seconds\":60}; /leases/ID: POST renews, GET shows, DELETE revokes it
+GET               /services          addresses of services; /services/NAME/ADDRESS: PUT registers, POST renews, DELETE removes one
 GET               /export            all keys as JSON; to import them, POST to /import
 GET               /cluster/status    also /cluster/leader, /cluster/peers
 POST              /cluster/snapshot  take a snapshot and compact the log

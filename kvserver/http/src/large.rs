@@ -47,9 +47,11 @@ impl ResultMemory {
     /// `quota` is the server's memory quota in bytes; 0 if it has none.
     pub(crate) fn new(quota: usize) -> ResultMemory {
         let bytes = if quota == 0 { MAX_MEMORY_BYTES } else { quota / 8 };
-        let bytes = bytes.clamp(MIN_MEMORY_BYTES, MAX_MEMORY_BYTES);
+        let bytes = bytes.clamp(MIN_MEMORY_BYTES, MAX_MEMORY_BYTES).next_multiple_of(4);
         ResultMemory {
-            available: Arc::new(Semaphore::new(bytes)),
+            // Results have even sizes, so only one that waits takes the last byte. That is how
+            // `stream_chunks` notices it.
+            available: Arc::new(Semaphore::new(bytes + 1)),
             max_reservation: bytes / 2,
             growth: Arc::new(Semaphore::new(MAX_GROWTH)),
         }
@@ -185,6 +187,18 @@ async fn stream_chunks(
             // The client stalls while others wait, or it has disconnected.
             Err(_) | Ok(Err(_)) => return Err(io::ErrorKind::TimedOut.into()),
         }
+    }
+}
+
+#[tokio::test]
+async fn the_memory_is_used_up_only_while_a_result_waits() {
+    for quota in [0, 1, 100_000_008] {
+        let memory = ResultMemory::new(quota);
+        let _largest = [memory.reserve(usize::MAX).await, memory.reserve(usize::MAX).await];
+        assert_ne!(memory.available.available_permits(), 0);
+        let mut waiting = Box::pin(memory.reserve(usize::MAX));
+        assert!(futures::FutureExt::now_or_never(&mut waiting).is_none());
+        assert_eq!(memory.available.available_permits(), 0);
     }
 }
 

@@ -4,10 +4,13 @@
 //! result in a strong read.
 
 use crate::answer::ApiError;
+use axum::extract::{FromRequestParts, Path};
 use axum::http::Uri;
+use axum::http::request::Parts;
 use kv_cluster::protocol::Consistency;
 use kv_store::Bytes;
 use percent_encoding::percent_decode_str;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
@@ -69,6 +72,21 @@ impl Query {
             return Err(ApiError::bad_request("expected either `key` or `prefix`"));
         }
         Ok(query)
+    }
+}
+
+/// The variable parts of a path that accepts no parameters. axum's own response to invalid ones
+/// would not be JSON.
+pub(crate) struct Names<T>(pub(crate) T);
+
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Names<T> {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
+        Query::parse(&parts.uri, &[])?;
+        let Path(names) =
+            Path::from_request_parts(parts, state).await.map_err(ApiError::invalid)?;
+        Ok(Names(names))
     }
 }
 

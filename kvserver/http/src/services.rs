@@ -3,12 +3,11 @@
 use crate::App;
 use crate::answer::{ApiError, json};
 use crate::body::collect_for_write;
-use crate::conditions::require_empty_body;
+use crate::conditions::NoBody;
 use crate::large;
-use crate::query::Query;
-use crate::store::{PathResult, execute, find, parse_path, parse_seconds};
+use crate::query::{Names, Query};
+use crate::store::{execute, find, parse_seconds};
 use crate::update::read_pair;
-use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
@@ -30,10 +29,9 @@ fn not_registered_error(name: &str, address: &str) -> ApiError {
 }
 
 /// The name of a service, and one of its addresses.
-type AddressPath = PathResult<(String, String)>;
+type AddressPath = Names<(String, String)>;
 
-fn parse_address(path: AddressPath, uri: &Uri) -> Result<(String, String), ApiError> {
-    let (name, address) = parse_path(path, uri)?;
+fn parse_address(Names((name, address)): AddressPath) -> Result<(String, String), ApiError> {
     Ok((services::validate_name(&name).map_err(ApiError::invalid)?, address))
 }
 
@@ -59,12 +57,7 @@ pub(crate) async fn list_all(app: App, uri: Uri) -> Result<Response, ApiError> {
     list(&app, None).await
 }
 
-pub(crate) async fn list_one(
-    app: App,
-    name: PathResult<String>,
-    uri: Uri,
-) -> Result<Response, ApiError> {
-    let name = parse_path(name, &uri)?;
+pub(crate) async fn list_one(app: App, Names(name): Names<String>) -> Result<Response, ApiError> {
     list(&app, Some(&services::validate_name(&name).map_err(ApiError::invalid)?)).await
 }
 
@@ -73,7 +66,7 @@ pub(crate) async fn register(
     path: AddressPath,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let (name, address) = parse_address(path, request.uri())?;
+    let (name, address) = parse_address(path)?;
     let (_, body) = collect_for_write(&app, request).await?;
     let seconds = if body.is_empty() { DEFAULT_TTL_SECONDS } else { parse_seconds(&body)? };
 
@@ -88,8 +81,8 @@ pub(crate) async fn register(
     Ok(json(StatusCode::OK, &response))
 }
 
-pub(crate) async fn renew(app: App, path: AddressPath, uri: Uri) -> Result<Response, ApiError> {
-    let (name, address) = parse_address(path, &uri)?;
+pub(crate) async fn renew(app: App, path: AddressPath) -> Result<Response, ApiError> {
+    let (name, address) = parse_address(path)?;
     let lease = find_lease(&app, &name, &address).await?;
     let ttls = app.await_response(app.node.renew(context(), vec![lease])).await??;
     // A TTL of 0 means that the lease has ended since the lookup.
@@ -103,8 +96,8 @@ pub(crate) async fn renew(app: App, path: AddressPath, uri: Uri) -> Result<Respo
 }
 
 /// Returns whether the service is registered at the address, and its remaining TTL.
-pub(crate) async fn health(app: App, path: AddressPath, uri: Uri) -> Result<Response, ApiError> {
-    let (name, address) = parse_address(path, &uri)?;
+pub(crate) async fn health(app: App, path: AddressPath) -> Result<Response, ApiError> {
+    let (name, address) = parse_address(path)?;
     let lease = find_lease(&app, &name, &address).await?;
     let ttl = app.await_response(app.node.remaining(context(), lease)).await??;
     let (seconds_left, seconds_granted) =
@@ -118,11 +111,9 @@ pub(crate) async fn health(app: App, path: AddressPath, uri: Uri) -> Result<Resp
 pub(crate) async fn deregister(
     app: App,
     path: AddressPath,
-    uri: Uri,
-    body: Body,
+    _: NoBody,
 ) -> Result<Response, ApiError> {
-    let (name, address) = parse_address(path, &uri)?;
-    require_empty_body(&app, body).await?;
+    let (name, address) = parse_address(path)?;
     let answer = execute(&app, services::deregister(&name, &address)).await?;
     match answer.done {
         Done::Delete(0, _) => Err(not_registered_error(&name, &address)),

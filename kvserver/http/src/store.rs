@@ -4,14 +4,12 @@
 use crate::App;
 use crate::answer::{ApiError, json};
 use crate::body::collect_for_write;
-use crate::conditions::require_empty_body;
+use crate::conditions::NoBody;
 use crate::large::{Reservation, SMALL_RESULT_BYTES, Texts, list, to_json};
 use crate::metrics::RequestKind;
-use crate::query::{DEFAULT_LIMIT, Query};
+use crate::query::{DEFAULT_LIMIT, Names, Query};
 use axum::Extension;
-use axum::body::Body;
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, Request};
+use axum::extract::Request;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_cluster::json;
@@ -158,7 +156,6 @@ fn nested_texts(Answer { revision, done }: Answer) -> Texts {
 pub(crate) fn keys(query: &Query) -> Keys {
     match &query.key {
         Some(key) => Keys::One(key.clone()),
-        None if query.prefix.is_empty() => Keys::all(),
         None => Keys::with_prefix(&query.prefix),
     }
 }
@@ -172,17 +169,8 @@ pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
     Ok(reservation.into_json_response(answer_texts(answer)))
 }
 
-/// The variable parts of a path. axum's own response to invalid ones would not be JSON.
-pub(crate) type PathResult<T> = Result<Path<T>, PathRejection>;
-
-/// Returns the variable parts of a path that accepts no parameters.
-pub(crate) fn parse_path<T>(path: PathResult<T>, uri: &Uri) -> Result<T, ApiError> {
-    Query::parse(uri, &[])?;
-    path.map(|Path(parts)| parts).map_err(ApiError::invalid)
-}
-
-fn parse_lease(id: PathResult<String>, uri: &Uri) -> Result<LeaseId, ApiError> {
-    json::parse_lease_id(&parse_path(id, uri)?).map_err(ApiError::invalid)
+fn parse_lease(id: &str) -> Result<LeaseId, ApiError> {
+    json::parse_lease_id(id).map_err(ApiError::invalid)
 }
 
 fn lease_json(lease: LeaseId, seconds: i64) -> Value {
@@ -218,12 +206,8 @@ pub(crate) async fn leases(app: App, uri: Uri) -> Result<Response, ApiError> {
     Ok(reservation.into_json_response(list(r#"{"leases":["#.to_owned(), leases, "]}\n")))
 }
 
-pub(crate) async fn renew(
-    app: App,
-    id: PathResult<String>,
-    uri: Uri,
-) -> Result<Response, ApiError> {
-    let lease = parse_lease(id, &uri)?;
+pub(crate) async fn renew(app: App, Names(id): Names<String>) -> Result<Response, ApiError> {
+    let lease = parse_lease(&id)?;
     let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     match seconds.first() {
         Some(seconds) if *seconds > 0 => Ok(json(StatusCode::OK, &lease_json(lease, *seconds))),
@@ -231,12 +215,8 @@ pub(crate) async fn renew(
     }
 }
 
-pub(crate) async fn remaining(
-    app: App,
-    id: PathResult<String>,
-    uri: Uri,
-) -> Result<Response, ApiError> {
-    let lease = parse_lease(id, &uri)?;
+pub(crate) async fn remaining(app: App, Names(id): Names<String>) -> Result<Response, ApiError> {
+    let lease = parse_lease(&id)?;
     let ttl = app.await_response(app.node.remaining(context(), lease)).await??;
     let (seconds_left, seconds_granted) = ttl.ok_or(CommandError::NoLease)?;
     let mut response = lease_json(lease, seconds_granted);
@@ -246,12 +226,10 @@ pub(crate) async fn remaining(
 
 pub(crate) async fn revoke(
     app: App,
-    id: PathResult<String>,
-    uri: Uri,
-    body: Body,
+    Names(id): Names<String>,
+    _: NoBody,
 ) -> Result<Response, ApiError> {
-    require_empty_body(&app, body).await?;
-    let answer = execute(&app, Command::Revoke(parse_lease(id, &uri)?)).await?;
+    let answer = execute(&app, Command::Revoke(parse_lease(&id)?)).await?;
     Ok(json(StatusCode::OK, &json::answer(&answer)))
 }
 

@@ -13,10 +13,10 @@ mod requests;
 
 pub use etcd::{Counted, EtcdMetrics, MethodMetrics, Traffic};
 pub use families::Kind;
-use families::{ByCommand, ByPeer, Command, Gauges, Peer};
+use families::{ByCertificate, ByCommand, ByPeer, Command, Peer};
 use kv_cluster::Expiry;
 use kv_cluster::protocol::NodeStatus;
-use prometheus_client::encoding::text::encode;
+use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
@@ -34,7 +34,7 @@ pub const CONTENT_TYPE: &str = Format::OpenMetrics.content_type();
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
-    gauges: Gauges,
+    certificates: ByCertificate,
     applied: ByCommand,
     /// The metrics for etcd's dashboards.
     pub etcd: EtcdMetrics,
@@ -80,9 +80,8 @@ fn latency_histogram() -> Histogram {
 impl Default for Metrics {
     fn default() -> Self {
         let mut registry = Registry::default();
-        let gauges = Gauges::new(&mut registry);
         let mut metrics = Metrics {
-            gauges,
+            certificates: ByCertificate::default(),
             applied: ByCommand::default(),
             etcd: EtcdMetrics::default(),
             auth_enabled: Gauge::default(),
@@ -117,6 +116,12 @@ impl Metrics {
             "kv_auth_enabled",
             "Whether authentication is enabled",
             self.auth_enabled.clone(),
+        );
+        let help = "Expiry time of the server certificate and the CA certificate";
+        registry.register(
+            "kv_certificate_expiry_timestamp_seconds",
+            help,
+            self.certificates.clone(),
         );
         registry.register("kv_watchers", "Open watches", self.etcd.watchers.clone());
         registry.register("kv_leases", "Number of leases in the store", self.etcd.leases.clone());
@@ -211,7 +216,7 @@ impl Metrics {
 
     /// Sets the expiry times of the server's certificates.
     pub fn set_certificate_expiry(&self, expiry: &Expiry) {
-        self.gauges.set_certificate_expiry(expiry);
+        families::set_expiry(&self.certificates, expiry);
     }
 
     /// Returns all metrics in this format.
@@ -252,9 +257,9 @@ impl Metrics {
 
     /// Returns all metrics as text. `status` is the server's current status.
     pub fn render(&self, status: &NodeStatus) -> String {
-        self.gauges.set(status);
         let mut text = String::new();
         // Writing to a string cannot fail.
+        let _ = encode_registry(&mut text, &families::from_status(status));
         let _ = encode(&mut text, &self.registry);
         text
     }

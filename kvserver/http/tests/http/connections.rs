@@ -121,6 +121,30 @@ fn idle_connections_are_closed_first() {
 }
 
 #[test]
+fn a_waiting_connection_replaces_one_that_becomes_idle() {
+    let header = 10 * TIMEOUT;
+    let limits = Limits { connections: 1, reserved_connections: 0, header, ..Limits::default() };
+    let store = Store::with(ServerOptions { limits, ..ServerOptions::default() });
+    let mut busy = connect_busy(&store);
+    let waiting = connect(&store, COMPLETE_REQUEST);
+    assert!((0..20).all(|_| !is_served(&waiting)));
+    busy.write_all(&[b'x'; 96]).expect("the server still reads");
+    wait_until("the new connection is served", || is_served(&waiting));
+}
+
+#[test]
+fn an_incomplete_body_times_out() {
+    let limits = Limits { body: Duration::from_millis(1), ..Limits::default() };
+    let store = Store::with(ServerOptions { limits, ..ServerOptions::default() });
+    for request in ["PUT /kv/k", "POST /cluster/join", "POST /cluster/transfer"] {
+        let mut stream = connect(&store, &PARTIAL_BODY.replace("PUT /kv/k", request));
+        let mut response = [0; 12];
+        stream.read_exact(&mut response).expect("the server responds");
+        assert_eq!(&response, b"HTTP/1.1 408", "{request}");
+    }
+}
+
+#[test]
 fn requests_beyond_the_limit_wait() {
     let store = store(2);
     let mut busy: Vec<_> = (0..2).map(|_| connect_busy(&store)).collect();

@@ -107,6 +107,31 @@ fn a_condition_is_never_ignored() {
 }
 
 #[test]
+fn administration_never_reports_success_for_what_it_ignores() {
+    let store = Store::open();
+    let mut wrong = Vec::new();
+    for (method, path, body, status) in [
+        ("POST", "/cluster/token", r#"{"seconds":60}"#, 400),
+        ("POST", "/cluster/token?seconds=60", "", 400),
+        ("POST", "/cluster/token", "{}", 200),
+        ("PUT", "/auth/roles/web", r#"{"access":"read","prefix":"web/"}"#, 400),
+        ("PUT", "/auth/roles/web", "{ }\n", 200),
+        ("DELETE", "/auth/roles/web", r#"{"access":"read","prefix":"web/"}"#, 400),
+        ("DELETE", "/auth/users/ann?role=web", "", 400),
+        ("POST", "/auth/users/robot", r#"{"password":"a"}"#, 400),
+        ("POST", "/auth/users/ann", r#"{"password":"a"}"#, 200),
+        ("PUT", "/auth/roles/%FF", "", 400),
+        ("DELETE", "/cluster/leave/%FF", "", 400),
+    ] {
+        let reply = store.send_form(method, path, body);
+        if (reply.status, reply.header("content-type")) != (status, Some("application/json")) {
+            wrong.push(format!("{method} {path} {body}: {}", reply.body));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
 fn keys_can_be_arbitrary_text() {
     let store = Store::open();
     for (path, key) in [

@@ -105,6 +105,21 @@ fn dashboard_and_alerts_use_existing_metrics() {
     .expect("the dashboard is valid JSON");
 }
 
+/// Each port is served by another thread.
+#[test]
+fn concurrent_scrapes_do_not_affect_each_other() {
+    let metrics = &Metrics::default();
+    std::thread::scope(|scope| {
+        for lag in 0..4 {
+            scope.spawn(move || {
+                let status = NodeStatus { last_index: 7 + lag, ..status() };
+                let line = format!("raft_replication_lag{{peer=\"s2\"}} {lag}");
+                assert!((0..200).all(|_| metrics.render(&status).contains(&line)));
+            });
+        }
+    });
+}
+
 #[test]
 fn leader_reports_the_lag_of_followers() {
     let text = render_sample();

@@ -1,6 +1,6 @@
 //! An in-memory server, and an HTTP client for it.
 
-use kv_cluster::auth::{AuthRequest, AuthResponse, Overview};
+use kv_cluster::auth::{AuthRequest, AuthResponse, Overview, UserInfo};
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
     Check, Consistency, Disk, Events, Member, NodeRpcRequest, NodeRpcResponse, OperationResult,
@@ -125,7 +125,12 @@ impl FakeNode {
             }
             // The tests of the `kvserver` program cover what these calls do.
             NodeRpcRequest::Auth { request } => NodeRpcResponse::Auth(Ok(match request {
-                AuthRequest::Overview => AuthResponse::Overview(Overview::default()),
+                AuthRequest::Overview => {
+                    let users = [("ann", true), ("robot", false)].map(|(name, password)| {
+                        (name.to_owned(), UserInfo { roles: Default::default(), password })
+                    });
+                    AuthResponse::Overview(Overview { users: users.into(), ..Overview::default() })
+                }
                 AuthRequest::Login => AuthResponse::Token(Default::default()),
                 _ => AuthResponse::Done,
             })),

@@ -95,6 +95,9 @@ async fn handle_get(
         "/metrics" => {
             let status = ctx.node_status().await;
             let metrics = &ctx.session.node.router.engine.meter.metrics;
+            if let Some(tls) = &ctx.session.node.admission.tls {
+                metrics.set_certificate_expiry(&tls.expiry());
+            }
             let body = ctx.with_store(|store| metrics.render_for_etcd(&status, store))?;
             let content_type = HeaderValue::from_static(Format::Text.content_type());
             Ok(text_response(StatusCode::OK, content_type, body))
