@@ -51,12 +51,8 @@ impl History {
 
     /// Records the outcome of an operation.
     pub(crate) fn complete(&self, op: Op, outcome: KvOutcome, elapsed: Duration) {
-        self.write(
-            Node::Client(op.client_id),
-            2 * op.op_id,
-            Event::Return { op, outcome },
-            elapsed,
-        );
+        let event = Event::Return { op, outcome };
+        self.write(Node::Client(op.client_id), 2 * op.op_id, event, elapsed);
     }
 
     /// Writes the `seq`-th record of a node.

@@ -127,6 +127,12 @@ impl HttpClient {
         anyhow::bail!(last_error)
     }
 
+    /// Whether the connection is still open. Servers close idle ones.
+    fn is_connected(&self) -> bool {
+        let Some(stream) = &self.connection else { return false };
+        stream.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    }
+
     /// Closes the connection. The next request goes to the next server.
     fn fail_over(&mut self) {
         self.connection = None;
@@ -170,12 +176,9 @@ impl HttpClient {
             if stream.read_buf(&mut self.buffer).await? == 0 {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
-            if let Some(head) = parse_head(&self.buffer)? {
-                while self.buffer.len() < head.body_end {
-                    if stream.read_buf(&mut self.buffer).await? == 0 {
-                        return Err(ErrorKind::UnexpectedEof.into());
-                    }
-                }
+            if let Some(head) = parse_head(&self.buffer)?
+                && self.buffer.len() >= head.body_end
+            {
                 return Ok(head);
             }
         }
@@ -209,7 +212,7 @@ fn content_length(headers: &[httparse::Header<'_>]) -> Option<usize> {
 
 impl Client for HttpClient {
     async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, OperationError> {
-        if self.connection.is_none()
+        if !self.is_connected()
             && let Err(error) = self.open().await
         {
             self.fail_over();

@@ -9,7 +9,8 @@
 //! - Every operation that started during the measurement period is reported with its outcome, even
 //!   if it was slow or failed.
 //! - At a fixed rate, latency is measured from the time at which an operation was due, so delays
-//!   caused by a slow store are not hidden (no coordinated omission).
+//!   caused by a slow store are not hidden (no coordinated omission). Operations that are still
+//!   waiting for a client at the end of the run count as failed.
 
 mod chart;
 mod history;

@@ -3,6 +3,7 @@
 //! All clients on all threads share one schedule, so an operation is never delayed while any client
 //! is free.
 
+use crate::plan::{Length, Plan};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -11,7 +12,8 @@ use tokio::time::{Instant, sleep_until};
 /// at most this much, the delay is attributed to the machine and not counted as latency.
 const TIMER_TOLERANCE: Duration = Duration::from_millis(2);
 
-/// Within this time before the end of a run, no new reporting interval starts.
+/// Within this time before the end of a run, no new reporting interval starts. For this long after
+/// it, operations that are late at a fixed rate may still start.
 const END_MARGIN: Duration = Duration::from_millis(500);
 
 /// An operation that a client may start now.
@@ -25,31 +27,32 @@ pub(crate) struct ScheduledOperation {
 /// The schedule of a run.
 pub(crate) struct Schedule {
     start: Instant,
-    /// The time after which no more operations start.
+    /// The time after which no more operations are due.
     end: Option<Instant>,
-    /// Nanoseconds between two operations; `None` if the rate is unlimited.
-    interval_ns: Option<f64>,
+    /// Operations per second; `None` if the rate is unlimited.
+    rate: Option<f64>,
     /// The number of operations started, including the warm-up.
     started_count: AtomicU64,
-    /// Maximum number of operations.
-    max_operations: u64,
+    /// The number of operations that are due during the run, if it is known in advance.
+    planned_count: Option<u64>,
 }
 
 impl Schedule {
-    pub(crate) fn new(
-        start: Instant,
-        end: Option<Instant>,
-        rate: Option<f64>,
-        max_operations: Option<u64>,
-    ) -> Schedule {
-        let interval_ns = rate.map(|rate| 1e9 / rate);
-        Schedule {
-            start,
-            end,
-            interval_ns,
-            started_count: AtomicU64::new(0),
-            max_operations: max_operations.unwrap_or(u64::MAX),
-        }
+    pub(crate) fn new(start: Instant, plan: &Plan) -> Schedule {
+        let (end, planned_count) = match plan.length {
+            Length::Time(time) => {
+                let time = plan.warm_up + time;
+                let count = plan.rate.map(|rate| (rate * time.as_secs_f64()).ceil() as u64);
+                (Some(start + time), count)
+            }
+            Length::Operations(count) => (None, Some(count)),
+        };
+        Schedule { start, end, rate: plan.rate, started_count: AtomicU64::new(0), planned_count }
+    }
+
+    /// Returns the number of planned operations that have not started.
+    pub(crate) fn backlog(&self) -> u64 {
+        self.planned_count.unwrap_or(0).saturating_sub(self.started_count.load(Ordering::Relaxed))
     }
 
     /// Returns whether the run ends at or shortly after this time.
@@ -59,23 +62,23 @@ impl Schedule {
 
     /// Waits until the next operation is due. Returns `None` if the run is over.
     pub(crate) async fn next(&self) -> Option<ScheduledOperation> {
+        let now = Instant::now();
+        let margin = if self.rate.is_some() { END_MARGIN } else { Duration::ZERO };
+        if self.end.is_some_and(|end| now >= end + margin) {
+            return None;
+        }
         let number = self.started_count.fetch_add(1, Ordering::Relaxed);
-        if number >= self.max_operations {
+        if self.planned_count.is_some_and(|count| number >= count) {
+            // Ending early would overstate the rate.
+            sleep_until(self.end?).await;
             return None;
         }
 
         // Without a rate, the operation starts at once.
-        let now = Instant::now();
-        let Some(interval_ns) = self.interval_ns else {
-            let is_over = self.end.is_some_and(|end| now >= end);
-            return if is_over { None } else { Some(ScheduledOperation { number, due: now }) };
-        };
+        let Some(rate) = self.rate else { return Some(ScheduledOperation { number, due: now }) };
 
         // At a fixed rate, a late operation still counts from the time at which it was due.
-        let due = self.start + Duration::from_nanos((number as f64 * interval_ns) as u64);
-        if self.end.is_some_and(|end| due >= end) {
-            return None;
-        }
+        let due = self.start + Duration::from_secs_f64(number as f64 / rate);
         if due <= now {
             return Some(ScheduledOperation { number, due });
         }

@@ -23,7 +23,7 @@ pub struct Plan {
     /// Operations per second. None for an unlimited rate: each client starts the next operation as
     /// soon as it can.
     pub rate: Option<f64>,
-    /// Duration of the warm-up. Operations that are due during the warm-up are executed but not
+    /// Duration of the warm-up. Operations that start during the warm-up are executed but not
     /// measured.
     pub warm_up: Duration,
     /// The length of the run.

@@ -6,7 +6,7 @@ use crate::work::{KeyDistribution, Kind};
 use raftlab_table::{LEFT, RIGHT};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::fmt::{self, Write};
+use std::fmt;
 use std::time::Duration;
 
 /// Operation latency in milliseconds.
@@ -202,10 +202,9 @@ impl fmt::Display for Slice {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = String::new();
         let clients = if self.asked.clients == 1 { "client" } else { "clients" };
         writeln!(
-            text,
+            f,
             "{} operations in {:.1} s: {} per second, {} {clients}",
             with_separators(self.operations),
             self.seconds,
@@ -222,27 +221,24 @@ impl fmt::Display for Report {
             rows.push(self.latency.row("all", self.operations));
         }
         let columns = [LEFT.at_least(8), RIGHT.at_least(10), RIGHT.at_least(7)];
-        write!(text, "\n{}", raftlab_table::render(&columns, &rows))?;
+        write!(f, "\n{}", raftlab_table::render(&columns, &rows))?;
 
-        writeln!(
-            text,
+        write!(
+            f,
             "\nLongest gap between successful operations: {:.0} ms, starting at {:.2} s.",
             self.longest_silence_ms, self.silence_from
         )?;
         if self.not_swapped > 0 {
-            writeln!(
-                text,
-                "{} cas operations found a different value and changed nothing.",
-                with_separators(self.not_swapped)
-            )?;
+            let count = with_separators(self.not_swapped);
+            write!(f, "\n{count} cas operations found a different value and changed nothing.")?;
         }
         if self.failed > 0 {
-            writeln!(text, "{} operations failed:", with_separators(self.failed))?;
+            write!(f, "\n{} operations failed:", with_separators(self.failed))?;
             for (kind, count) in &self.errors {
-                writeln!(text, "{:>12}  {kind}", with_separators(*count))?;
+                write!(f, "\n{:>12}  {kind}", with_separators(*count))?;
             }
         }
-        f.write_str(text.trim_end())
+        Ok(())
     }
 }
 

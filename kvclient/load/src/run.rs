@@ -78,7 +78,7 @@ struct Shared {
     /// The start of the measurement period.
     measurement_start: Instant,
     outages: OutageTracker,
-    history: Option<Arc<History>>,
+    history: Option<History>,
     workload: Workload,
 }
 
@@ -93,15 +93,13 @@ pub fn run<S: Store>(
     mut progress: impl FnMut(&Slice),
 ) -> Result<Report, LoadError> {
     plan.check()?;
+    let Workers { handles, start_senders, reports } = Workers::connect(store, plan)?;
+
+    // Only now that all clients have connected, replace an earlier history and start the clock.
     let history_error =
         |error| LoadError::History { path: plan.history.clone().unwrap_or_default(), error };
-    let history = match &plan.history {
-        Some(path) => Some(Arc::new(History::create(path).map_err(history_error)?)),
-        None => None,
-    };
-
-    // Start the clock once all clients have connected.
-    let Workers { handles, start_senders, reports } = Workers::connect(store, plan)?;
+    let history =
+        plan.history.as_deref().map(History::create).transpose().map_err(history_error)?;
     let shared = Arc::new(Shared::start(plan, history));
     for start in start_senders {
         // A missing thread is detected below.
@@ -109,7 +107,7 @@ pub fn run<S: Store>(
     }
 
     // Collect the results until all threads have finished.
-    let Results { total, slices } = collect_results(&reports, handles.len(), &mut progress);
+    let Results { mut total, slices } = collect_results(&reports, handles.len(), &mut progress);
     let elapsed = shared.measurement_start.elapsed();
     for handle in handles {
         if let Err(payload) = handle.join() {
@@ -117,15 +115,16 @@ pub fn run<S: Store>(
         }
     }
 
-    shared.outages.end_gap(shared.start.elapsed());
+    shared.outages.end_gap(elapsed);
     if let Some(history) = &shared.history {
         history.finish(shared.start.elapsed()).map_err(history_error)?;
     }
 
-    // The report counts time from the end of the warm-up.
-    let mut outage = shared.outages.longest();
-    outage.start = outage.start.saturating_sub(shared.measurement_start - shared.start);
-    Ok(Report::new(plan, elapsed, &total, outage, slices))
+    let backlog = shared.schedule.backlog();
+    if backlog > 0 {
+        total.errors.insert("never started, because all clients were busy".to_owned(), backlog);
+    }
+    Ok(Report::new(plan, elapsed, &total, shared.outages.longest(), slices))
 }
 
 /// The threads that run the clients.
@@ -289,51 +288,27 @@ async fn run_thread<S: Store>(
 
 impl Shared {
     /// Starts the clock of a run.
-    fn start(plan: &Plan, history: Option<Arc<History>>) -> Shared {
+    fn start(plan: &Plan, history: Option<History>) -> Shared {
         let start = Instant::now();
-        let (warm_up, schedule) = match plan.length {
-            Length::Time(time) => {
-                let end = start + plan.warm_up + time;
-                (plan.warm_up, Schedule::new(start, Some(end), plan.rate, None))
-            }
-            Length::Operations(count) => {
-                (Duration::ZERO, Schedule::new(start, None, plan.rate, Some(count)))
-            }
+        let schedule = Schedule::new(start, plan);
+        let measurement_start = match plan.length {
+            Length::Time(_) => start + plan.warm_up,
+            Length::Operations(_) => start,
         };
-
         let outages = OutageTracker::default();
-        outages.begin(warm_up);
-        let measurement_start = start + warm_up;
         Shared { schedule, start, measurement_start, outages, history, workload: plan.work.clone() }
     }
+}
 
-    /// Records the result of an operation.
-    fn record_result(
-        &self,
-        tally: &mut Tally,
-        kind: Kind,
-        due: Instant,
-        end: Instant,
-        result: &Result<KvOutcome, OperationError>,
-    ) {
-        if result.is_ok() && end >= self.measurement_start {
-            self.outages.end_gap(end - self.start);
+/// Returns an error for the outcomes with which the key/value protocol reports a refusal.
+fn check_outcome(kind: Kind, outcome: KvOutcome) -> Result<KvOutcome, OperationError> {
+    match outcome {
+        KvOutcome::Failed {} => Err(OperationError::refused("refused; check the permissions")),
+        KvOutcome::Unknown {} => Err(OperationError::unknown("unknown")),
+        KvOutcome::Swapped { swapped: false } if kind == Kind::Append => {
+            Err(OperationError::refused("the value would exceed the size limit"))
         }
-
-        // An operation that was due during the warm-up is not measured.
-        if due < self.measurement_start {
-            return;
-        }
-        match result {
-            Ok(KvOutcome::Unknown {}) => tally.record_error("unknown"),
-            Ok(outcome) => {
-                tally.record_success(kind, end - due);
-                if *outcome == (KvOutcome::Swapped { swapped: false }) {
-                    tally.not_swapped += 1;
-                }
-            }
-            Err(error) => tally.record_error(&error.kind),
-        }
+        outcome => Ok(outcome),
     }
 }
 
@@ -359,10 +334,19 @@ async fn run_client(
 
         // Run the operation. Keep a copy only if the generator needs to learn from its outcome.
         let recorded_call = if calls.needs_outcomes() { Some(call.clone()) } else { None };
-        let result = client.operate(call).await;
+        let is_measured = Instant::now() >= shared.measurement_start;
+        let result = client.operate(call).await.and_then(|outcome| check_outcome(kind, outcome));
         let end = Instant::now();
 
-        shared.record_result(&mut tally.borrow_mut(), kind, due, end, &result);
+        if result.is_ok() {
+            shared.outages.end_gap(end.saturating_duration_since(shared.measurement_start));
+        }
+        if is_measured {
+            match &result {
+                Ok(outcome) => tally.borrow_mut().record_success(kind, outcome, end - due),
+                Err(error) => tally.borrow_mut().record_error(&error.kind),
+            }
+        }
         if let (Some(call), Ok(outcome)) = (&recorded_call, &result) {
             calls.record_outcome(call, outcome);
         }

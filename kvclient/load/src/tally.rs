@@ -2,6 +2,7 @@
 
 use crate::work::Kind;
 use hdrhistogram::Histogram;
+use raftlab_types::KvOutcome;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -27,7 +28,10 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    pub(crate) fn record_success(&mut self, kind: Kind, latency: Duration) {
+    pub(crate) fn record_success(&mut self, kind: Kind, outcome: &KvOutcome, latency: Duration) {
+        if *outcome == (KvOutcome::Swapped { swapped: false }) {
+            self.not_swapped += 1;
+        }
         // The fallback is only used for latencies of more than a thousand years.
         let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX >> 8);
         self.latencies
@@ -38,21 +42,14 @@ impl Tally {
     }
 
     pub(crate) fn record_error(&mut self, kind: &str) {
-        match self.errors.get_mut(kind) {
-            Some(count) => *count += 1,
-            None => _ = self.errors.insert(kind.to_owned(), 1),
-        }
+        *self.errors.entry(kind.to_owned()).or_default() += 1;
     }
 
     pub(crate) fn add(&mut self, other: Tally) {
         for (kind, latencies) in other.latencies {
-            match self.latencies.get_mut(&kind) {
-                // Both histograms have the same precision and resize automatically.
-                Some(histogram) => {
-                    histogram.add(latencies).expect("resizable histograms can be added")
-                }
-                None => _ = self.latencies.insert(kind, latencies),
-            }
+            // Both histograms have the same precision and resize automatically.
+            let histogram = self.latencies.entry(kind).or_insert_with(new_histogram);
+            histogram.add(latencies).expect("resizable histograms can be added");
         }
         self.not_swapped += other.not_swapped;
         for (kind, count) in other.errors {
@@ -77,7 +74,7 @@ impl Tally {
 /// A period during which no client operation succeeded.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Outage {
-    /// When it began, from the start of the run.
+    /// When it began, from the end of the warm-up.
     pub(crate) start: Duration,
     pub(crate) length: Duration,
 }
@@ -85,7 +82,7 @@ pub(crate) struct Outage {
 /// Tracks the longest period during which no client operation succeeded.
 #[derive(Default)]
 pub(crate) struct OutageTracker {
-    /// The time of the last success, in nanoseconds from the start of the run.
+    /// The time of the last success, in nanoseconds from the end of the warm-up.
     last_success_ns: AtomicU64,
     /// A copy of the longest interval so far, so that most successes do not need the lock.
     longest_ns: AtomicU64,
@@ -93,12 +90,7 @@ pub(crate) struct OutageTracker {
 }
 
 impl OutageTracker {
-    /// Starts the measurement period, `elapsed` after the start of the run.
-    pub(crate) fn begin(&self, elapsed: Duration) {
-        self.last_success_ns.store(nanos(elapsed), Ordering::Relaxed);
-    }
-
-    /// Records a success or the end of the run, `elapsed` after its start.
+    /// Records a success or the end of the run, `elapsed` after the warm-up.
     pub(crate) fn end_gap(&self, elapsed: Duration) {
         let end_ns = nanos(elapsed);
         let start_ns = self.last_success_ns.fetch_max(end_ns, Ordering::Relaxed);

@@ -1,8 +1,8 @@
 //! Tests the generator against in-memory stores: its counts, latencies and histories.
 
 use kv_load::{
-    Client, KeyDistribution, Kind, Length, LoadError, Mix, OperationError, Plan, Report, Store,
-    Workload, run,
+    Client, Http, KeyDistribution, Kind, Length, LoadError, Mix, OperationError, Plan, Report,
+    Store, Workload, run,
 };
 use raftlab_types::{KvCall, KvOutcome};
 use std::collections::BTreeMap;
@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tracecheck::linear::{self, Verdict};
 
 const MS: Duration = Duration::from_millis(1);
@@ -27,6 +28,8 @@ struct FakeStore {
     failing_operations: Range<u64>,
     /// The number of an operation that takes 300 ms.
     slow_operation: Option<u64>,
+    /// The response to every operation.
+    fixed_outcome: Option<KvOutcome>,
 }
 
 impl Store for FakeStore {
@@ -46,6 +49,9 @@ impl Client for FakeStore {
             self.latency
         })
         .await;
+        if let Some(outcome) = &self.fixed_outcome {
+            return Ok(outcome.clone());
+        }
         if self.failing_operations.contains(&number) {
             return Err(OperationError::refused("not now"));
         }
@@ -125,6 +131,71 @@ fn latency_includes_waiting_at_a_fixed_rate() {
     assert!(report.longest_silence_ms >= 299.0 && report.longest_silence_ms < 3_000.0, "{report}");
     let report = run_plan(&hanging_store(), &plan(1, Length::Operations(400)));
     assert!(report.latency.p50_ms < 20.0 && report.latency.max_ms >= 300.0, "{:?}", report.latency);
+}
+
+#[test]
+fn a_run_lasts_for_its_duration_at_a_low_rate() {
+    let plan = Plan { rate: Some(0.1), ..plan(1, Length::Time(300 * MS)) };
+    let report = run_plan(&FakeStore::default(), &plan);
+    assert!(report.seconds >= 0.3 && report.operations + report.failed == 1, "{report}");
+}
+
+#[test]
+fn a_run_ends_on_time_and_reports_its_backlog() {
+    for warm_up in [Duration::ZERO, 125 * MS] {
+        let store = FakeStore { latency: 50 * MS, ..FakeStore::default() };
+        let plan = Plan { rate: Some(400.0), warm_up, ..plan(1, Length::Time(125 * MS)) };
+        let report = run_plan(&store, &plan);
+        assert!(store.operations.load(Ordering::Relaxed) < 20, "{report}");
+        assert!(report.operations + report.failed >= 50, "{report}");
+    }
+}
+
+#[test]
+fn refusals_count_as_failures() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let path = folder.path().join("history.jsonl");
+    for (kind, outcome) in [
+        (Kind::Get, KvOutcome::Failed {}),
+        (Kind::Put, KvOutcome::Unknown {}),
+        (Kind::Append, KvOutcome::Swapped { swapped: false }),
+    ] {
+        let store = FakeStore { fixed_outcome: Some(outcome), ..FakeStore::default() };
+        let work = Workload { mix: Mix::only(kind), ..Workload::default() };
+        let plan = Plan { work, history: Some(path.clone()), ..plan(1, Length::Operations(2)) };
+        let report = run_plan(&store, &plan);
+        assert_eq!((report.operations, report.failed, report.not_swapped), (0, 2, 0), "{kind:?}");
+        let history = std::fs::read(&path).expect("the file was written");
+        linear::formats::load(&history[..], None).expect("the history is valid");
+    }
+}
+
+#[test]
+fn an_earlier_history_stays_if_the_run_cannot_start() {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    std::fs::write(&file, "earlier").expect("the file is written");
+    let plan = Plan { history: Some(file.path().to_owned()), ..Plan::default() };
+    run(&Http { servers: Vec::new(), timeout: MS }, &plan, |_| {}).expect_err("no servers");
+    assert_eq!(std::fs::read_to_string(&file).expect("the file exists"), "earlier");
+}
+
+#[tokio::test]
+async fn a_connection_that_was_closed_while_idle_is_replaced() -> anyhow::Result<()> {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let http = Http { servers: vec![listener.local_addr()?.to_string()], timeout: 60_000 * MS };
+    let mut client = http.connect(0..1).await?.remove(0);
+    drop(listener.accept().await?);
+    tokio::spawn(async move {
+        let mut stream = BufReader::new(listener.accept().await?.0);
+        stream.fill_buf().await?;
+        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await
+    });
+
+    // The runtime polls its sockets while it waits.
+    tokio::time::sleep(50 * MS).await;
+    let result = client.operate(KvCall::Delete { key: "k".to_owned() }).await;
+    assert_eq!(result, Ok(KvOutcome::Done {}));
+    Ok(())
 }
 
 #[test]
