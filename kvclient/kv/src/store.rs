@@ -137,22 +137,23 @@ fn event_line(event: &Event) -> String {
 
 /// Keeps renewing a lease until it expires or the process is interrupted.
 pub(crate) async fn keep_alive(requester: &Requester, lease: LeaseId) -> Result<(), Failure> {
+    let mut seconds = requester.renew(lease).await?;
     loop {
-        let seconds = requester.renew(lease).await?;
         print(&format!("{seconds} s\n"))?;
         // Renew again after a third of the TTL, which leaves time for retries.
         tokio::time::sleep(Duration::from_secs(seconds.unsigned_abs()) / 3).await;
+        // A lease survives an outage of any length, because a new leader resets its TTL.
+        seconds = requester.retry_forever(async || requester.renew(lease).await).await?;
     }
 }
 
 pub(crate) async fn leases(requester: &Requester, as_json: bool) -> Result<(), Failure> {
     for (lease, seconds) in requester.ask(async |node| node.leases(context()).await).await? {
+        let lease = json::format_lease_id(lease);
         if as_json {
-            print_json(
-                &serde_json::json!({"lease": json::format_lease_id(lease), "seconds": seconds}),
-            )?;
+            print_json(&serde_json::json!({"lease": lease, "seconds": seconds}))?;
         } else {
-            print(&format!("{}\t{seconds} s\n", json::format_lease_id(lease)))?;
+            print(&format!("{lease}\t{seconds} s\n"))?;
         }
     }
     Ok(())

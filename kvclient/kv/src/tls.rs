@@ -3,6 +3,7 @@
 use crate::Failure;
 use crate::show::print;
 use kv_cluster::certificates::{self, Holder, current_year, holders, make};
+use kv_cluster::tls::Authority;
 use raftlab_types::Server;
 use std::io;
 use std::net::IpAddr;
@@ -100,7 +101,9 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
     }
 
     // Renew only the requested certificates, or all if none is named.
-    if !requested.is_empty() {
+    if requested.is_empty() {
+        extend_authority(folder).map_err(usage)?;
+    } else {
         existing.retain(|current| requested.iter().any(|holder| holder.name == current.name));
     }
 
@@ -117,6 +120,17 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
         "The keys are unchanged. Replace each server's old certificate with the new one. It takes \
          effect for new connections without a restart, except under systemd."
     );
+    Ok(())
+}
+
+/// Extends a CA that raftlab generated, because clients reject certificates whose CA has expired.
+fn extend_authority(folder: &Path) -> io::Result<()> {
+    let path = folder.join("ca.pem");
+    let authority = Authority::open(&path, &folder.join("ca-key.pem"))?;
+    if authority.is_generated() && certificates::is_due(&path, current_year())? {
+        certificates::renew_authority(folder, current_year())?;
+        eprintln!("Renewed ca.pem. Give it to all servers and clients before the old one expires.");
+    }
     Ok(())
 }
 
@@ -147,7 +161,6 @@ fn parse_server(text: &str) -> Result<Holder, Failure> {
     })?;
     let hosts: Vec<String> =
         hosts.split(',').filter(|host| !host.is_empty()).map(str::to_owned).collect();
-    let is_host = |host: &String| host.parse::<IpAddr>().is_ok() || !host.contains([':', '/', ' ']);
     match hosts.iter().find(|host| !is_host(host)) {
         None => Ok(Holder { name: server.to_string(), server: true, hosts }),
         Some(invalid) => Err(Failure::Usage(format!(
@@ -156,6 +169,13 @@ fn parse_server(text: &str) -> Result<Holder, Failure> {
             invalid.escape_debug()
         ))),
     }
+}
+
+fn is_host(text: &str) -> bool {
+    // Without a letter, it is a mistyped address.
+    let is_name = text.contains(char::is_alphabetic)
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.*".contains(c));
+    is_name || text.parse::<IpAddr>().is_ok()
 }
 
 /// Adds the loopback names, so that a server can also be reached from its own machine.

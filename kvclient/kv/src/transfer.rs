@@ -22,6 +22,8 @@ use tokio::sync::mpsc;
 
 /// Number of concurrent clients for an import.
 const IMPORT_CLIENTS: usize = 32;
+/// Follows the number of keys in the message of a failed import.
+const PROGRESS: &str = "imported before the error; it is safe to rerun the import";
 
 pub(crate) async fn export(
     requester: &Requester,
@@ -38,7 +40,7 @@ pub(crate) async fn export(
     let may_miss_writes = selection.revision.is_none()
         && selection.consistency == Consistency::Stale
         && !requester.has_majority().await;
-    if may_miss_writes && path.is_file() {
+    if may_miss_writes && !is_stdout(path) && path.is_file() {
         let path = path.display();
         return Err(Failure::Usage(format!(
             "{path} already exists and was not replaced, because this export may be missing \
@@ -134,7 +136,8 @@ pub(crate) async fn import(
     };
     let (name, input) = open(file, format)?;
     let (sender, mut batches) = mpsc::channel(2);
-    tokio::task::spawn_blocking(move || kv_cluster::transfer::send_all(input, format, &sender));
+    // Not a blocking task: after an error, the runtime would wait for it until the input ends.
+    std::thread::spawn(move || kv_cluster::transfer::send_all(input, format, &sender));
 
     let mut import = Import { requester, clients: Vec::new(), skipped: SkippedKeys::default() };
     for _ in 0..IMPORT_CLIENTS {
@@ -143,12 +146,20 @@ pub(crate) async fn import(
 
     let mut count = 0;
     while let Some(batch) = batches.recv().await {
-        let (texts, binary) = batch
-            .map_err(|error| Failure::Usage(with_progress(format!("{name}: {error}"), count)))?;
-        count += import.write(texts, binary).await.map_err(|error| match error {
-            Failure::Cluster(reason) => Failure::Cluster(with_progress(reason, count)),
-            Failure::Usage(reason) | Failure::No(reason) => {
-                Failure::Usage(with_progress(reason, count))
+        let (texts, binary) = batch.map_err(|error| match count {
+            0 => Failure::Usage(format!("{name}: {error}")),
+            _ => {
+                Failure::Usage(format!("{name}: {error} ({} {PROGRESS})", format_key_count(count)))
+            }
+        })?;
+
+        // The writes are concurrent, so any of them may have succeeded when one fails.
+        let sent = format_key_count(count + (texts.len() + binary.len()) as u64);
+        count += import.write(texts, binary).await.map_err(|error| {
+            let message = format!("{error} (up to {sent} {PROGRESS})");
+            match error {
+                Failure::Cluster(_) => Failure::Cluster(message),
+                Failure::Usage(_) | Failure::No(_) => Failure::Usage(message),
             }
         })?;
     }
@@ -160,15 +171,6 @@ pub(crate) async fn import(
         eprintln!("{skipped}");
     }
     Ok(())
-}
-
-/// Adds to an error message how many keys have already been imported.
-fn with_progress(reason: String, count: u64) -> String {
-    if count == 0 {
-        return reason;
-    }
-    let keys = format_key_count(count);
-    format!("{reason} ({keys} imported before the error; it is safe to rerun the import)")
 }
 
 /// Returns the format implied by a file name, or `None` for a stream.

@@ -1,8 +1,10 @@
 //! `kv export` and `kv import`.
 
 use super::command::Kv;
-use kv_testing::Cluster;
+use kv_testing::{Cluster, wait_until};
 use std::fs;
+use std::io::Write;
+use std::process::Stdio;
 
 pub(crate) fn files_are_exported_and_imported_completely(cluster: &mut Cluster) {
     let lines: String = (0..1000).map(|n| format!("k{n:04},value {n}\n")).collect();
@@ -40,6 +42,20 @@ pub(crate) fn invalid_files_are_not_partially_imported(cluster: &mut Cluster) {
         (2, format!("error: {path}: line 1001: {expected_error}. Nothing was written\n"))
     );
     assert_eq!(cluster.ok(&["list"]), "");
+}
+
+pub(crate) fn a_failed_import_ends_before_its_input(cluster: &mut Cluster) {
+    let mut command = cluster.kv_command(&["import", "-", "--delimiter", ","]);
+    let mut kv = command.stdin(Stdio::piped()).spawn().expect("kv starts");
+    let mut input = kv.stdin.take().expect("the stream is piped");
+    let lines = format!("a,1\nb,{}\nc,3\nd,4\n", "x".repeat(1_600_000));
+    input.write_all(lines.as_bytes()).expect("kv reads its input");
+    wait_until("kv has ended", || kv.try_wait().is_ok_and(|status| status.is_some()));
+
+    let output = kv.wait_with_output().expect("kv has ended");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(cluster.ok(&["get", "a"]), "1\n");
+    assert!(stderr.contains("up to 2 keys imported before the error"), "{stderr}");
 }
 
 pub(crate) fn files_of_other_formats_are_not_imported(cluster: &mut Cluster) {

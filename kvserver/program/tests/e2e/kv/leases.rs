@@ -1,7 +1,8 @@
 //! Leases, and the service registrations that are built on them.
 
-use super::command::{Kv, negative_result};
+use super::command::{Kv, negative_result, run};
 use kv_testing::{Cluster, wait_for, wait_until};
+use std::io::{BufRead, BufReader};
 
 pub(crate) fn keys_are_deleted_when_their_lease_expires(cluster: &mut Cluster) {
     let expired = negative_result("the lease does not exist or has expired; grant a new one");
@@ -38,6 +39,24 @@ pub(crate) fn a_lease_is_kept_alive_until_it_is_revoked(cluster: &mut Cluster) {
     });
     let expected = format!("{{\"lease\":\"{long_lease}\",\"seconds\":60}}\n");
     assert_eq!(cluster.ok(&["lease", "list", "--json"]), expected);
+}
+
+#[test]
+fn keep_alive_outlasts_an_outage() {
+    let mut cluster = Cluster::start(1);
+    let servers = format!("--servers={}", cluster.address(1));
+    let (_, lease, _) = run(cluster.folder(), &["lease", "grant", "6", &servers], "");
+    let mut kv = cluster.start_kv(&["lease", "keep-alive", lease.trim(), "--timeout=2s", &servers]);
+    let mut renewals = BufReader::new(kv.stdout.take().expect("the stream is piped")).lines();
+    let mut errors = BufReader::new(kv.stderr.take().expect("the stream is piped")).lines();
+
+    renewals.next();
+    cluster.stop(1);
+    errors.next();
+    cluster.start_node(1);
+    let renewal = renewals.next();
+    kv.kill().and_then(|()| kv.wait()).expect("kv ends");
+    assert!(renewal.is_some(), "kv gave up");
 }
 
 pub(crate) fn services_are_registered_until_their_lease_expires(cluster: &mut Cluster) {

@@ -76,6 +76,7 @@ fn exports_and_imports() {
         &[
             import::files_are_exported_and_imported_completely,
             import::invalid_files_are_not_partially_imported,
+            import::a_failed_import_ends_before_its_input,
             import::files_of_other_formats_are_not_imported,
             import::binary_and_empty_values_are_exported_and_imported,
             history::a_deletion_is_undone_by_importing_the_revision_before_it,

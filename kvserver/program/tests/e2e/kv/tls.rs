@@ -2,6 +2,7 @@
 
 use super::command::{negative_result, run};
 use kv_cluster::Files;
+use kv_cluster::certificates::{Holder, current_year, is_due, make};
 use kv_testing::Cluster;
 
 #[test]
@@ -20,9 +21,23 @@ fn certificates_are_created_and_renewed() {
             "no certificate for s3 in c. To create it, run `kv tls init`",
         ),
         (&["tls", "init", "c", "s3=10.0.0.3:7001"], "invalid host `10.0.0.3:7001`"),
+        (&["tls", "init", "c", "s3=kv3,s4=kv4"], "invalid host `s4=kv4`"),
+        (&["tls", "renew", "c", "s1=10.0.0.300"], "invalid host `10.0.0.300`"),
     ] {
         let (code, _, stderr) = kv(arguments);
         assert!(code == 2 && stderr.contains(expected_error), "{stderr}");
+    }
+}
+
+#[test]
+fn renewed_certificates_do_not_outlast_their_authority() {
+    for age in [9, 11] {
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let server = Holder { name: "s1".to_owned(), server: true, hosts: Vec::new() };
+        make(folder.path(), &[server], current_year() - age).expect("the files are written");
+        let (code, _, stderr) = run(folder.path(), &["tls", "renew", "."], "");
+        assert_eq!(code, 0, "{stderr}");
+        assert!(!is_due(&folder.path().join("ca.pem"), current_year()).expect("a certificate"));
     }
 }
 
