@@ -3,6 +3,7 @@
 use crate::error::{StartError, failed_to};
 use crate::lifecycle;
 use crate::lifecycle::recover::{RecoveryReport, open};
+use crate::peers::address_book::ADDRESSES_FILE;
 use crate::settings::Settings;
 use crate::storage::cluster_files::{read_cluster, write_cluster};
 use crate::storage::directory::DataDir;
@@ -38,6 +39,12 @@ pub fn create_cluster_early(settings: &Settings) -> Result<(), StartError> {
     dir.write(lifecycle::open::CREATING_FILE, "\n")
         .and_then(|()| write_cluster(&dir, &[settings.me], service, None))
         .map_err(failed_to("store the new cluster's information"))
+}
+
+/// Whether the data directory has the addresses of several servers.
+pub fn knows_other_servers(settings: &Settings) -> bool {
+    let addresses = fs::read_to_string(settings.data.join(ADDRESSES_FILE));
+    addresses.is_ok_and(|text| text.trim().lines().count() > 1)
 }
 
 /// Returns the files in [`Settings::member_file_folders`] that show this server as a member.

@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use crate::settings::{SETTINGS, Settings};
-use crate::sockets::{Resolved, Socket, SocketError};
+use crate::sockets::{Socket, SocketError};
 use raftlab_table::LEFT;
 use std::io::{self, Write};
 
@@ -31,18 +31,11 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
     let mut warnings = plan.warnings;
     for socket in plan.sockets.all().filter(|socket| socket.listen_address.is_host_name()) {
         match socket.resolve() {
-            Ok(Resolved { warning: Some(warning), .. }) => warnings.push(warning),
-            Ok(Resolved { warning: None, .. }) => {}
+            Ok(resolved) => warnings.extend(resolved.warning),
             Err(SocketError::Unavailable(reason)) => {
                 warnings.push(format!("{reason}; the server would wait for it"))
             }
-            Err(
-                SocketError::Invalid(reason)
-                | SocketError::InUse(reason)
-                | SocketError::Denied(reason),
-            ) => {
-                return Err(Failure::usage(reason));
-            }
+            Err(SocketError::Invalid(reason)) => return Err(Failure::usage(reason)),
         }
     }
     for warning in warnings {

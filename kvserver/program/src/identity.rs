@@ -8,7 +8,7 @@
 //!   therefore means [lost data](crate::lost_data), and never an interrupted first start.
 
 use crate::Failure;
-use crate::settings::{IDENTITY_FILE, Settings, values};
+use crate::settings::{CERTIFICATE_REMEDY, IDENTITY_FILE, Settings, values};
 use kv_cluster::Files;
 use kv_cluster::certificates::{self, Holder, current_year, write_new};
 use kv_cluster::join::{Enrollment, JoinToken};
@@ -41,22 +41,28 @@ pub(crate) fn create(settings: &Settings, server: &kv_node::Settings) -> Result<
     // Create the directory first, so that an unusable one does not use up the token.
     create_private_folder(&staging_dir).map_err(to_failure)?;
 
-    let mut id = settings.text("id").to_owned();
+    let data = Path::new(settings.text("storage.data"));
+    let mut id = server.me;
     let mut name = settings.text("cluster.name").to_owned();
     let mut address = settings.text("cluster.address").to_owned();
 
     // With a token, get the CA from the cluster. Without one, create a CA for a new cluster.
     if let Ok(token) = settings.text("cluster.token").parse() {
-        let requested_id = values::find(&id, &Default::default());
+        let requested_id = values::find_alone(settings.text("id"));
         let result =
             enroll(&token, requested_id, &values::split_list(settings.text("cluster.join")));
-        if result.is_err() {
+        let (enrollment, local_ip) = result.map_err(|mut failure| {
             // The directory is still empty. If it cannot be removed, the next start replaces it.
             let _ = fs::remove_dir(&staging_dir);
-        }
-        let (enrollment, local_ip) = result?;
+            if let Some(message) = failure.messages.last_mut() {
+                *message += &format!(". {}", settings.identity_remedy());
+            }
+            failure
+        })?;
         store_authority(&staging_dir, &enrollment).map_err(to_failure)?;
-        id = enrollment.server.to_string();
+        id = enrollment.server;
+        // This shows that the identity belongs here, even next to the data of a replaced server.
+        private::create_dir_all(&data.join(id.to_string())).map_err(to_failure)?;
         name = enrollment.cluster;
         if address.is_empty() {
             address = SocketAddr::new(local_ip, DEFAULT_PORT).to_string();
@@ -64,16 +70,15 @@ pub(crate) fn create(settings: &Settings, server: &kv_node::Settings) -> Result<
     } else {
         certificates::make(&staging_dir, &[], current_year()).map_err(to_failure)?;
         kv_node::create_cluster_early(server)
-            .map_err(|error| Failure::failed(format!("{} cannot start: {error}", server.me)))?;
-        sync_folder(Path::new(settings.text("storage.data"))).map_err(to_failure)?;
+            .map_err(|error| Failure::failed(format!("{id} cannot start: {error}")))?;
     }
+    sync_folder(data).map_err(to_failure)?;
 
     // Write the identity file. It includes `join`, because a restart before the first contact would
     // otherwise not find the cluster.
-    let id = values::find(&id, &Default::default()).unwrap_or(Server(1)).to_string();
     let cluster =
         [("name", name.as_str()), ("address", &address), ("join", settings.text("cluster.join"))];
-    write_new(&staging_dir.join(IDENTITY_FILE), &identity_yaml(&id, &cluster), false)
+    write_new(&staging_dir.join(IDENTITY_FILE), &identity_yaml(id, &cluster), false)
         .map_err(to_failure)?;
 
     move_into_place(&staging_dir, &folder).map_err(to_failure)
@@ -86,7 +91,7 @@ fn store_authority(folder: &Path, enrollment: &Enrollment) -> io::Result<()> {
 }
 
 /// Returns the text of the identity file. Omits the `cluster` settings that are empty.
-fn identity_yaml(id: &str, cluster: &[(&str, &str)]) -> String {
+fn identity_yaml(id: Server, cluster: &[(&str, &str)]) -> String {
     let mut yaml = format!("id: {id}\ncluster:\n");
     for &(name, value) in cluster {
         if !value.is_empty() {
@@ -171,18 +176,26 @@ async fn present_token(
 
 /// Returns the host names and addresses at which clients may reach this server.
 fn certificate_hosts(settings: &Settings) -> Vec<String> {
-    let mut hosts = values::split_list(settings.text("api.hosts"));
-    hosts.extend(["localhost", "127.0.0.1"].map(str::to_owned));
+    let mut addresses = values::split_list(settings.text("api.hosts"));
+    addresses.extend(["localhost", "127.0.0.1"].map(str::to_owned));
     for name in ["cluster.address", "api.listen", "api.address", "etcd.listen", "etcd.address"] {
-        let Some((host, _port)) = settings.text(name).rsplit_once(':') else { continue };
-        let host = host.trim_matches(['[', ']']);
-        if !matches!(host, "0.0.0.0" | "::") {
-            hosts.push(host.to_owned());
-        }
+        addresses.push(settings.text(name).to_owned());
     }
+    let mut hosts: Vec<_> = addresses.iter().map(|address| host_of(address)).collect();
+    hosts.retain(|host| !matches!(host.as_str(), "" | "off" | "0.0.0.0" | "::"));
     hosts.sort();
     hosts.dedup();
     hosts
+}
+
+/// Returns the host of an address with or without a port, as a certificate spells it.
+fn host_of(address: &str) -> String {
+    let parse_ip = |host: &str| host.trim_matches(['[', ']']).parse::<IpAddr>();
+    let host = address.rsplit_once(':').map_or(address, |(host, _port)| host);
+    match parse_ip(address).or(parse_ip(host)) {
+        Ok(ip) => ip.to_string(),
+        Err(_) => host.trim_end_matches('.').to_owned(),
+    }
 }
 
 /// The certificates that a server issues to itself.
@@ -236,13 +249,13 @@ impl Certificates {
         if let Err(error) = result
             && matches!(self, Certificates::Managed { .. })
         {
-            return Err(to_failure(error));
+            return Err(to_failure(format!("{error}. {CERTIFICATE_REMEDY}")));
         }
         thread::Builder::new()
             .name("certificates".to_owned())
             .spawn(move || self.renew_forever())
             .map(drop)
-            .map_err(to_failure)
+            .map_err(|error| to_failure(error.to_string()))
     }
 
     fn renew_forever(&self) {

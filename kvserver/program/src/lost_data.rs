@@ -8,6 +8,38 @@
 use crate::Failure;
 use crate::settings::Settings;
 
+/// Refuses a start if the data directory shows that the identity is lost, or is another server's.
+pub(crate) fn check_identity(settings: &Settings) -> Result<(), Failure> {
+    let server = settings.offline_settings().map_err(Failure::usage)?;
+    let me = server.me;
+    // With a token, the cluster assigns a new ID and provides the CA.
+    if settings.needs_identity() && settings.is_set("cluster.token") {
+        return Ok(());
+    }
+
+    // Servers that are told their IDs may share a directory.
+    let is_named = settings.is_set("id")
+        || (settings.is_set("cluster.nodes") && !settings.is_set("cluster.address"));
+    let cause = if settings.needs_identity() && kv_node::knows_other_servers(&server) {
+        "its certificates are missing, and the other servers would not trust a new CA. If they are \
+         gone for good, run `kvserver recover`"
+            .to_owned()
+    } else if (settings.has_identity() || !is_named)
+        && !server.data.exists()
+        && let Some(other) = settings.stored_servers().first()
+    {
+        format!(
+            "the ID is {me} ({}), but the data in {} belongs to {other}. If the cluster does not \
+             use join tokens, pass `--id {other}`",
+            settings.origin("id"),
+            settings.text("storage.data")
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Failure::failed(format!("{me} cannot start: {cause}. {}", settings.identity_remedy())))
+}
+
 /// Refuses a start that would create an empty cluster, if the server already belongs to one.
 pub(crate) fn check(settings: &Settings, server: &kv_node::Settings) -> Result<(), Failure> {
     let me = server.me;

@@ -55,9 +55,8 @@ fn describe(me: Server, report: RecoveryReport) -> String {
         [] => "There were no other servers, so nothing is missing.\n".to_owned(),
         others => format!(
             "Writes that {} acknowledged after entry {last_index} may be missing; they cannot be \
-             identified.\nStart {me} with only its own address in `cluster.nodes`, or with the \
-             same settings as before. Add other servers with empty data directories and \
-             `--cluster-join`.\n",
+             identified.\nStart {me} with the same settings as before. Add other servers with \
+             empty data directories and `--cluster-join`.\n",
             others.join(", ")
         ),
     };

@@ -29,6 +29,7 @@ pub(crate) fn main(
     until_stdin_closes: bool,
 ) -> Result<(), Failure> {
     let mut settings = load()?;
+    lost_data::check_identity(&settings)?;
     if settings.needs_identity() {
         // Check the settings before a token is used up. Load them again afterwards, because the
         // identity adds to them.
@@ -39,16 +40,6 @@ pub(crate) fn main(
 
     if let Some(certificates) = identity::Certificates::new(&settings) {
         certificates.start_renewal()?;
-    }
-
-    if settings.has_identity() {
-        // Write the address where `kv` on this machine looks for it. This is only a convenience, so
-        // ignore an error.
-        let address = settings.text_or("cluster.address", "127.0.0.1:7001");
-        let _ = std::fs::write(
-            settings.identity_folder().with_file_name("servers"),
-            format!("{address}\n"),
-        );
     }
 
     let plan = settings.plan().map_err(Failure::usage_errors)?;
@@ -84,8 +75,13 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     let me = settings.me;
     let data = settings.data.display().to_string();
     settings.listen = listeners.cluster.to_string();
+    let address = settings.members[&me].clone();
     let node = ServerThread::start(settings)
         .map_err(|error| Failure::failed(format!("{me} cannot start: {error}")))?;
+    // This is only a convenience, so ignore an error.
+    if let Some(path) = plan.servers_file {
+        let _ = std::fs::write(path, address + "\n");
+    }
 
     sockets
         .cluster

@@ -8,8 +8,8 @@
 
 use crate::Failure;
 use kv_http::ListenAddress;
-use std::io::ErrorKind;
-use std::net::{SocketAddr, TcpListener};
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, SocketAddrV4, TcpListener};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -29,16 +29,12 @@ pub(crate) struct Socket {
     pub(crate) is_unprotected: bool,
 }
 
-/// Why a socket cannot be opened.
+/// Why a socket's address cannot be used.
 pub(crate) enum SocketError {
     /// The settings are invalid.
     Invalid(String),
     /// The address is not available yet.
     Unavailable(String),
-    /// The port is in use by another program, which may exit.
-    InUse(String),
-    /// The operating system denied permission.
-    Denied(String),
 }
 
 /// The result of resolving a socket's address.
@@ -49,6 +45,18 @@ pub(crate) struct Resolved {
 }
 
 impl Socket {
+    /// Whether the two sockets cannot both be open. Port 0 means any free port.
+    pub(crate) fn overlaps(&self, other: &Socket) -> bool {
+        let [first, second] = [self, other].map(|socket| &socket.listen_address.address);
+        // Linux reserves the port of a wildcard address on every interface.
+        let covers = |wildcard: &str, address: &str| {
+            let covering = address.parse().map(|ip: SocketAddrV4| format!("0.0.0.0:{}", ip.port()));
+            cfg!(target_os = "linux") && covering.is_ok_and(|covering| covering == wildcard)
+        };
+        !first.ends_with(":0")
+            && (first == second || covers(first, second) || covers(second, first))
+    }
+
     /// Resolves the address. Blocks while a name is being resolved.
     pub(crate) fn resolve(&self) -> Result<Resolved, SocketError> {
         let Socket { name, listen_address: ListenAddress { address, .. }, is_unprotected } = self;
@@ -74,51 +82,45 @@ impl Socket {
         Ok(Resolved { addresses, warning: Some(warning) })
     }
 
-    /// Makes one attempt to open the socket, and logs a warning if that exposes the keys.
-    fn try_to_listen(&self) -> Result<TcpListener, SocketError> {
-        let Resolved { addresses, warning } = self.resolve()?;
-        let socket = TcpListener::bind(&addresses[..]).map_err(|error| {
-            let name = self.name;
-            let address = &self.listen_address.address;
-            match error.kind() {
-                ErrorKind::AddrNotAvailable => SocketError::Unavailable(format!(
-                    "{name} is {address}, but this machine does not have that address yet"
-                )),
-                ErrorKind::AddrInUse => {
-                    SocketError::InUse(format!("cannot listen on {address} ({name}): {error}"))
-                }
-                _ => SocketError::Denied(format!("cannot listen on {address} ({name}): {error}")),
-            }
-        })?;
-
-        // For an IP address, the warning was logged with those about the settings.
-        if self.listen_address.is_host_name()
-            && let Some(warning) = warning
-        {
-            tracing::warn!("{warning}");
-        }
-        Ok(socket)
-    }
-
-    /// Opens the socket as soon as possible.
+    /// Opens the socket as soon as possible, and logs a warning if that exposes the keys.
     pub(crate) fn listen(&self) -> Result<TcpListener, Failure> {
         let start = Instant::now();
         let mut last_warning = String::new();
         loop {
-            let reason = match self.try_to_listen() {
-                Ok(socket) => return Ok(socket),
+            let reason = match self.resolve() {
+                Ok(Resolved { addresses, warning }) => match TcpListener::bind(&addresses[..]) {
+                    Ok(socket) => {
+                        // For an IP address, it was logged with the warnings about the settings.
+                        if self.listen_address.is_host_name()
+                            && let Some(warning) = warning
+                        {
+                            tracing::warn!("{warning}");
+                        }
+                        return Ok(socket);
+                    }
+                    Err(error) => self.reason_to_wait(&error, start.elapsed())?,
+                },
                 Err(SocketError::Invalid(reason)) => return Err(Failure::usage(reason)),
-                Err(SocketError::Denied(reason)) => return Err(Failure::failed(reason)),
-                Err(SocketError::InUse(reason)) if start.elapsed() >= PORT_IN_USE_TIMEOUT => {
-                    return Err(Failure::failed(reason));
-                }
-                Err(SocketError::InUse(reason) | SocketError::Unavailable(reason)) => reason,
+                Err(SocketError::Unavailable(reason)) => reason,
             };
             if last_warning != reason {
                 tracing::warn!("{reason}; waiting for it to become available");
                 last_warning = reason;
             }
             thread::sleep(RETRY_DELAY);
+        }
+    }
+
+    /// Describes why the socket did not open. Fails if it is not worth waiting any longer.
+    fn reason_to_wait(&self, error: &io::Error, waited: Duration) -> Result<String, Failure> {
+        let Socket { name, listen_address: ListenAddress { address, .. }, .. } = self;
+        let reason = format!("cannot listen on {address} ({name}): {error}");
+        match error.kind() {
+            ErrorKind::AddrNotAvailable => {
+                Ok(format!("{name} is {address}, but this machine does not have that address yet"))
+            }
+            ErrorKind::AddrInUse if waited < PORT_IN_USE_TIMEOUT => Ok(reason),
+            _ => Err(Failure::failed(reason)),
         }
     }
 }

@@ -9,7 +9,7 @@
 //!   so the two always match.
 //! - No certificate is replaced until all the new ones have been verified and written.
 
-use crate::tls::authority::VALIDITY_YEARS;
+use crate::tls::authority::{VALIDITY_YEARS, has_key};
 use crate::tls::key::Key;
 use crate::tls::pem::{Replacement, read_certificates, replace, to_pem};
 use crate::tls::x509::{Names, common_name, expiry_times, is_issued_by, parse};
@@ -161,7 +161,7 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
 
 /// Replaces the certificates in `folder` that are missing or not valid now, have other host names,
 /// or are from an earlier year. A valid certificate from the previous CA stays until the rotation
-/// replaces it.
+/// replaces it. A file that has something that its replacement lacks is kept as `FILE.old-N`.
 ///
 /// # Errors
 /// Returns an error if the CA's files cannot be read, or a file cannot be written.
@@ -177,10 +177,40 @@ pub fn keep_current(folder: &Path, holders: &[Holder], year: i32) -> io::Result<
         if needs_certificate(folder, holder, &authority, year)? {
             let key = read_or_create_key(&holder.key_path(folder))?;
             let certificate = authority.issue(&holder.names(), &key, year)?;
-            replace(&holder.certificate_path(folder), &certificate)?;
+            let path = holder.certificate_path(folder);
+            if !is_renewal(&path, &holder.names(), &key) {
+                keep_copy(&path)?;
+            }
+            replace(&path, &certificate)?;
         }
     }
     Ok(())
+}
+
+/// Whether a certificate with these names and this key can do all that the one in `path` can.
+fn is_renewal(path: &Path, names: &Names, key: &Key) -> bool {
+    let Ok(chain) = read_certificates(path) else { return false };
+    let old_names = Names::of(&chain[0]).alt_names;
+    has_key(&chain[0], key) && old_names.iter().all(|name| names.alt_names.contains(name))
+}
+
+/// Copies a file to `FILE.old-N`, unless it is missing, is empty or already has such a copy.
+fn keep_copy(path: &Path) -> io::Result<()> {
+    let copy = || {
+        let bytes = if path.try_exists()? { fs::read(path)? } else { Vec::new() };
+        for number in 1.. {
+            let copy = path.with_extension(format!("pem.old-{number}"));
+            if bytes.is_empty() || fs::read(&copy).is_ok_and(|kept| kept == bytes) {
+                break;
+            }
+            if !copy.exists() {
+                let mut file = private::options().write(true).create_new(true).open(copy)?;
+                return file.write_all(&bytes).and_then(|()| file.sync_all());
+            }
+        }
+        Ok(())
+    };
+    copy().map_err(|error| io::Error::other(format!("cannot back up {}: {error}", path.display())))
 }
 
 /// Whether [`keep_current`] must replace the holder's certificate.
@@ -209,6 +239,7 @@ fn needs_certificate(
 fn read_or_create_key(path: &Path) -> io::Result<Key> {
     match Key::read(path) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Other) => {
+            keep_copy(path)?;
             let key = Key::generate()?;
             replace(path, &key.pem)?;
             Ok(key)

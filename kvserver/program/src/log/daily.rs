@@ -1,32 +1,37 @@
 //! Writes the log to a directory, with one file per day, and deletes those that have expired.
 //!
-//! `tracing-appender` names the files and starts a new one each day (in UTC). It does not report
-//! write errors and keeps writing to a deleted file, so this module checks for both and reports an
-//! error once. The terminal still receives every line. The library's own cleanup is not used,
-//! because it ignores dates and deletes any file whose name ends in `log`.
+//! Days are in UTC. A write error is reported once, and the terminal still receives every line.
+//!
+//! Rejected: the rolling files of `tracing-appender`. It keeps writing to a deleted file, and its
+//! cleanup ignores dates and deletes any file whose name ends in `log`.
 //!
 //! Invariant: no server thread blocks on the log disk. If more than 100,000 lines are queued,
 //! further lines are dropped from the file.
 
 use super::journal::priority;
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use tracing::Level;
 use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
-use tracing_appender::rolling::{RollingFileAppender, Rotation};
+
+const DATE_LENGTH: usize = "2026-01-31".len();
 
 /// Starts logging to a directory, keeping the files for the previous `days` days. The guard must be
 /// dropped last; dropping it blocks until everything has been flushed.
 pub(crate) fn open(folder: PathBuf, days: usize) -> io::Result<(NonBlocking, WorkerGuard)> {
-    let file = open_appender(&folder, days)?;
-    let log =
-        DailyLog { folder, days, file, day: day_number(SystemTime::now()), error_reported: false };
-    Ok(tracing_appender::non_blocking(log))
+    let path = todays_path(&folder);
+    let file = open_file(&folder, &path, days)?;
+    Ok(tracing_appender::non_blocking(DailyLog { folder, days, file, path, error_reported: false }))
 }
 
-fn open_appender(folder: &Path, days: usize) -> io::Result<RollingFileAppender> {
+fn todays_path(folder: &Path) -> PathBuf {
+    let now = humantime::format_rfc3339(SystemTime::now()).to_string();
+    folder.join(&now[..DATE_LENGTH]).with_extension("log")
+}
+
+fn open_file(folder: &Path, path: &Path, days: usize) -> io::Result<File> {
     fs::create_dir_all(folder)?;
     let oldest_day = day_number(SystemTime::now()).saturating_sub(days as u64);
     for file in fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -37,8 +42,7 @@ fn open_appender(folder: &Path, days: usize) -> io::Result<RollingFileAppender> 
             let _ = fs::remove_file(file.path());
         }
     }
-    let appender = RollingFileAppender::builder().rotation(Rotation::DAILY);
-    appender.filename_suffix("log").build(folder).map_err(io::Error::other)
+    File::options().append(true).create(true).open(path)
 }
 
 /// Returns the number of days since the Unix epoch.
@@ -48,28 +52,26 @@ fn day_number(time: SystemTime) -> u64 {
 
 /// Returns the day of a log file, or `None` if the server does not write files with this name.
 fn day_in_name(name: &str) -> Option<u64> {
-    let date = name.strip_suffix(".log").filter(|date| date.len() == "2026-01-31".len())?;
+    let date = name.strip_suffix(".log").filter(|date| date.len() == DATE_LENGTH)?;
     humantime::parse_rfc3339(&format!("{date}T00:00:00Z")).ok().map(day_number)
 }
 
 struct DailyLog {
     folder: PathBuf,
     days: usize,
-    file: RollingFileAppender,
-    /// The day of the last line.
-    day: u64,
+    file: File,
+    path: PathBuf,
     /// Whether the current write error has been reported.
     error_reported: bool,
 }
 
 impl DailyLog {
     fn try_write(&mut self, line: &[u8]) -> io::Result<()> {
-        let today = day_number(SystemTime::now());
-        // Reopen the file on a new day, which deletes expired files, or if the directory is gone.
-        let is_new_day = self.day != today;
-        self.day = today;
-        if is_new_day || !self.folder.exists() {
-            self.file = open_appender(&self.folder, self.days)?;
+        // Open another file on a new day, which deletes expired files, or if this one is gone.
+        let path = todays_path(&self.folder);
+        if path != self.path || !path.exists() {
+            self.file = open_file(&self.folder, &path, self.days)?;
+            self.path = path;
         }
         self.file.write_all(line)
     }

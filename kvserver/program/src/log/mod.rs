@@ -84,7 +84,8 @@ impl Log {
 
 /// Prints an error message.
 pub(crate) fn error(message: &str) {
-    eprintln!("{}error: {message}", journal::priority(Level::ERROR));
+    // This fails if standard error is closed, which must not keep the program from exiting.
+    let _ = writeln!(std::io::stderr(), "{}error: {message}", journal::priority(Level::ERROR));
 }
 
 fn now() -> impl fmt::Display {

@@ -154,19 +154,11 @@ impl Reader {
             YamlValue::Null => {}
             YamlValue::Text(text) => items.push(text),
             YamlValue::List(list) if is_list => {
-                for item in list {
-                    if let Some(text) = self.parse_item(item) {
-                        items.push(text);
-                    }
-                }
+                items.extend(list.into_iter().filter_map(|item| self.parse_item(item)));
             }
             // A map from names to addresses: `s1: 10.0.0.1:7001`.
             YamlValue::Map(servers) if setting.kind == Kind::Nodes => {
-                for server in servers {
-                    if let Some(text) = self.parse_named_server(server) {
-                        items.push(text);
-                    }
-                }
+                items.extend(servers.into_iter().filter_map(|item| self.parse_named_server(item)));
             }
             YamlValue::List(_) | YamlValue::Map(_) => {
                 let expected = setting.kind.expected();
@@ -180,9 +172,15 @@ impl Reader {
             return;
         }
 
-        match values::validate(setting, &items.join(",")) {
-            Ok(text) => self.settings.push(FileSetting { setting, line, text }),
-            Err(error) => self.report(line, format!("{error:#}")),
+        // To YAML, two spellings of a name are different keys.
+        let first = self.settings.iter().find(|first| first.setting.name == setting.name);
+        match (values::validate(setting, &items.join(",")), first) {
+            (Ok(text), Some(first)) if first.text != text => {
+                let name = setting.name;
+                self.report(line, format!("duplicate {name}; first set on line {}", first.line));
+            }
+            (Ok(text), _) => self.settings.push(FileSetting { setting, line, text }),
+            (Err(error), _) => self.report(line, format!("{error:#}")),
         }
     }
 

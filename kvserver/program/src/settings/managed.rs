@@ -2,13 +2,16 @@
 //! provides defaults.
 
 use super::file::{self, FileSetting};
-use super::{Origin, Settings};
+use super::{Origin, Settings, values};
 use kv_cluster::join::JoinToken;
-use kv_cluster::parse_server_id;
+use raftlab_types::Server;
 use std::path::{Path, PathBuf};
 
 /// The settings that were fixed when the identity was created.
 pub(crate) const IDENTITY_FILE: &str = "identity.yaml";
+/// What to do about an unusable key or certificate of an identity.
+pub(crate) const CERTIFICATE_REMEDY: &str = "If ca.pem or ca-key.pem is lost or wrong, copy both from another server. Move any other wrong \
+     key or certificate away; `kvserver run` creates those that are missing";
 
 /// The settings that such a server derives itself.
 const DERIVED_SETTINGS: [&str; 5] = [
@@ -19,13 +22,45 @@ const DERIVED_SETTINGS: [&str; 5] = [
     "security.key",
 ];
 
+fn has_files(folder: &Path) -> bool {
+    folder.read_dir().is_ok_and(|mut files| files.next().is_some())
+}
+
 impl Settings {
     /// Returns the directory with the server's identity and certificates.
     pub(crate) fn identity_folder(&self) -> PathBuf {
         Path::new(self.text("storage.data")).join("tls")
     }
 
-    fn is_set(&self, name: &str) -> bool {
+    /// Returns the servers that have files in the data directory.
+    pub(crate) fn stored_servers(&self) -> Vec<Server> {
+        let folder =
+            |server: &Server| Path::new(self.text("storage.data")).join(server.to_string());
+        (1..=u8::MAX).map(Server).filter(|server| has_files(&folder(server))).collect()
+    }
+
+    /// Explains what to do if this machine's server has lost its identity.
+    pub(crate) fn identity_remedy(&self) -> String {
+        let id = match self.stored_servers()[..] {
+            [] => {
+                return "If this machine's server has lost its data, start with an empty data \
+                        directory, a new token, and `--cluster-replace` with its old ID"
+                    .to_owned();
+            }
+            [server] => server.to_string(),
+            _ => "ID".to_owned(),
+        };
+        format!(
+            "To start the server whose data is here, restore {}: it needs ca.pem and ca-key.pem \
+             from any server of the cluster, and {IDENTITY_FILE} with `{{id: {id}, cluster: {{name: \
+             NAME, address: \"HOST:PORT\"}}}}`. To replace the server, move {} away, and start with \
+             a new `--cluster-token`, `--cluster-join` and `--cluster-replace {id}`",
+            self.identity_folder().display(),
+            self.text("storage.data")
+        )
+    }
+
+    pub(crate) fn is_set(&self, name: &str) -> bool {
         *self.origin(name) != Origin::Default
     }
 
@@ -43,9 +78,9 @@ impl Settings {
         // Use an existing identity, unless the user has set something that it would provide.
         let folder = self.identity_folder();
         let explicit_setting = DERIVED_SETTINGS.into_iter().find(|name| self.is_set(name));
-        let path = folder.join(IDENTITY_FILE);
-        if explicit_setting.is_none() && path.exists() {
-            self.load_identity(&folder, &path)?;
+        if explicit_setting.is_none() && has_files(&folder) {
+            self.load_identity(&folder)
+                .map_err(|cause| vec![format!("{cause}. {}", self.identity_remedy())])?;
         }
         if let Some(reason) = self.conflict(explicit_setting) {
             return Err(vec![reason]);
@@ -65,27 +100,31 @@ impl Settings {
         Ok(())
     }
 
-    /// Takes defaults from the identity file at `path`, and the certificates from `folder`.
-    fn load_identity(&mut self, folder: &Path, path: &Path) -> Result<(), Vec<String>> {
-        for FileSetting { setting, line, text } in file::load(path)? {
-            if self.is_set(setting.name) {
-                // Explicit settings take precedence, but the ID cannot change.
-                if setting.name != "id" {
-                    continue;
-                }
-                if parse_server_id(self.text("id")) != parse_server_id(&text) {
-                    let origin = self.origin("id");
-                    let path = path.display();
-                    return Err(vec![format!(
-                        "{origin}: this server is {text}, as {path} records. Remove the ID"
-                    )]);
-                }
+    /// Takes defaults from the identity file in `folder`, and the certificates next to it.
+    fn load_identity(&mut self, folder: &Path) -> Result<(), String> {
+        let path = &folder.join(IDENTITY_FILE);
+        let stored = file::load(path).map_err(|errors| errors.join("; "))?;
+        let id = stored.iter().find(|stored| stored.setting.name == "id");
+        let Some(id) = id.and_then(|id| values::find_alone(&id.text)) else {
+            return Err(format!("{} contains no ID", path.display()));
+        };
+
+        // Explicit settings take precedence, but the ID cannot change.
+        if values::find_alone(self.text("id")).is_some_and(|explicit| explicit != id) {
+            let origin = self.origin("id");
+            let path = path.display();
+            return Err(format!("{origin}: this server is {id}, as {path} records. Remove the ID"));
+        }
+        for FileSetting { setting, line, text } in stored {
+            let origin = Origin::File { path: path.to_owned(), line };
+            if setting.name == "id" {
+                self.set("id", id.to_string(), origin);
+            } else if !self.is_set(setting.name) {
+                self.set(setting.name, text, origin);
             }
-            self.set(setting.name, text, Origin::File { path: path.to_owned(), line });
         }
 
         // Point the TLS settings to the certificates. Their origin is the identity file as a whole.
-        let id = self.text("id");
         let files = [
             ("security.authority", "ca.pem".to_owned()),
             ("security.authority-key", "ca-key.pem".to_owned()),
@@ -132,9 +171,10 @@ impl Settings {
             );
         }
         if has_join && !has_token {
-            return Some(
-                "cluster.token is missing. Create a token with `kv cluster token`".to_owned(),
-            );
+            return Some(format!(
+                "cluster.token is missing. Create a token with `kv cluster token`. {}",
+                self.identity_remedy()
+            ));
         }
         None
     }

@@ -14,7 +14,7 @@ mod table;
 pub(crate) mod values;
 mod yaml;
 
-pub(crate) use managed::IDENTITY_FILE;
+pub(crate) use managed::{CERTIFICATE_REMEDY, IDENTITY_FILE};
 pub(crate) use plan::Plan;
 pub(crate) use table::Kind;
 pub use table::{SETTINGS, Setting};

@@ -4,9 +4,9 @@
 //! module. Only transient conditions, such as a port being in use, go undetected until startup.
 
 use super::values::{self, NodeEntry};
-use super::{Origin, Settings};
+use super::{CERTIFICATE_REMEDY, IDENTITY_FILE, Origin, Settings};
 use crate::log;
-use crate::sockets::{Resolved, Socket, SocketError};
+use crate::sockets::{Socket, SocketError};
 use anyhow::bail;
 use kv_cluster::{Files, Tls};
 use kv_http::ListenAddress;
@@ -36,6 +36,8 @@ pub(crate) struct Plan {
     /// The TLS configuration, if TLS is used.
     pub(crate) tls: Option<Tls>,
     pub(crate) log: log::Settings,
+    /// Where to leave the address for `kv` on this machine, once the server has started.
+    pub(crate) servers_file: Option<PathBuf>,
     /// Warnings about the settings.
     pub(crate) warnings: Vec<String>,
 }
@@ -59,32 +61,20 @@ impl Sockets {
 
     /// Checks that the addresses are allowed and distinct.
     fn check(&self, errors: &mut Vec<String>, warnings: &mut Vec<String>) {
-        let mut address_owners: BTreeMap<&str, &str> = BTreeMap::new();
-        for socket in self.all() {
-            let name = socket.name;
-            let address = &*socket.listen_address.address;
-
+        for (index, socket) in self.all().enumerate() {
             // A host name may not resolve until later, so it is checked when the socket is opened.
             if !socket.listen_address.is_host_name() {
                 match socket.resolve() {
-                    Ok(Resolved { warning: Some(warning), .. }) => warnings.push(warning),
-                    Ok(Resolved { warning: None, .. }) | Err(SocketError::Unavailable(_)) => {}
-                    Err(
-                        SocketError::Invalid(reason)
-                        | SocketError::InUse(reason)
-                        | SocketError::Denied(reason),
-                    ) => errors.push(reason),
+                    Ok(resolved) => warnings.extend(resolved.warning),
+                    Err(SocketError::Unavailable(_)) => {}
+                    Err(SocketError::Invalid(reason)) => errors.push(reason),
                 }
             }
 
-            // Port 0 means any free port, so it never conflicts.
-            if address.ends_with(":0") {
-                continue;
-            }
-            let previous_owner = address_owners.insert(address, name);
-            if let Some(other) = previous_owner {
+            if let Some(other) = self.all().take(index).find(|other| other.overlaps(socket)) {
                 errors.push(format!(
-                    "{other} and {name} have the same address, {address}. Use different ports"
+                    "{} and {} have the same address, {}. Use different ports",
+                    other.name, socket.name, socket.listen_address.address
                 ));
             }
         }
@@ -124,6 +114,9 @@ impl Settings {
             Ok(loaded) => tls = loaded,
             // Raft also checks other values, but only the timeouts can be invalid here.
             Err(StartError::Settings(_)) => errors.push(self.timing_error()),
+            Err(StartError::Tls(error)) if self.has_identity() => {
+                errors.push(format!("{error}. {CERTIFICATE_REMEDY}"));
+            }
             Err(error) => errors.push(error.to_string()),
         }
 
@@ -134,6 +127,14 @@ impl Settings {
                 "storage.fsync is off: a power failure can lose acknowledged writes".to_owned(),
             );
         }
+        let identity = self.identity_folder();
+        if server.tls.is_none() && identity.join(IDENTITY_FILE).exists() {
+            warnings.push(format!(
+                "TLS is off. To use the certificates in {}, set cluster.address in place of \
+                 cluster.nodes",
+                identity.display()
+            ));
+        }
         if !errors.is_empty() {
             return Err(errors);
         }
@@ -143,13 +144,22 @@ impl Settings {
             imports: self.parsed("api.max-imports"),
             ..kv_http::Limits::default()
         };
-        let log = self.log_settings(me);
         let alias =
             if values::has_zero_based_names(&nodes) { Some(own_entry.name.clone()) } else { None };
-        let hosts = values::split_list(self.text("api.hosts"));
         let http_addresses =
             nodes.into_iter().filter_map(|(server, entry)| Some((server, entry.http?))).collect();
-        Ok(Plan { server, alias, sockets, hosts, http_addresses, limits, tls, log, warnings })
+        Ok(Plan {
+            server,
+            alias,
+            sockets,
+            hosts: values::split_list(self.text("api.hosts")),
+            http_addresses,
+            limits,
+            tls,
+            log: self.log_settings(me),
+            servers_file: self.has_identity().then(|| identity.with_file_name("servers")),
+            warnings,
+        })
     }
 
     /// Returns the address on which this server listens for HTTP, unless it is off.

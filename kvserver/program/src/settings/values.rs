@@ -48,8 +48,8 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
         Kind::Size | Kind::SizeOrOff => parse_size(text).is_some_and(|bytes| bytes > 0),
         Kind::Number => text.parse::<u32>().is_ok_and(|number| number > 0),
         Kind::Switch => parse_bool(text).is_some(),
-        // The library also accepts levels as numbers, but this setting does not.
-        Kind::Level => LevelFilter::from_str(text).is_ok() && text.parse::<u8>().is_err(),
+        // The library also accepts numbers and empty text, but this setting does not.
+        Kind::Level => LevelFilter::from_str(text).is_ok() && text.starts_with(char::is_alphabetic),
         Kind::Service => text.parse::<kv_node::Service>().is_ok(),
     };
     if is_valid {
@@ -127,6 +127,11 @@ pub(crate) fn find(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Option<Se
     server_from_name(name, has_zero_based_names(nodes))
 }
 
+/// Returns the server that a name stands for in a list without other names.
+pub(crate) fn find_alone(name: &str) -> Option<Server> {
+    Some(Server(trailing_number(name)?.max(1)))
+}
+
 /// Returns whether the names in this list are zero-based.
 pub(crate) fn has_zero_based_names(nodes: &BTreeMap<Server, NodeEntry>) -> bool {
     are_zero_based(nodes.values().map(|node| &*node.name))
@@ -151,12 +156,12 @@ pub(crate) fn find_replaced_server(
     name: &str,
     nodes: &BTreeMap<Server, NodeEntry>,
 ) -> Result<Option<Server>> {
-    let server = find(name, nodes);
-    let is_listed =
-        server.is_some_and(|server| nodes.contains_key(&server)) || has_zero_based_names(nodes);
+    // Only the first server's name can end in 0.
+    let Some(server) = find(name, nodes) else { return Ok(find_alone(name)) };
+    let is_listed = nodes.contains_key(&server) || has_zero_based_names(nodes);
     let is_unambiguous = !name.contains(['-', '_']);
-    if server.is_none() || is_listed || is_unambiguous {
-        return Ok(server);
+    if is_listed || is_unambiguous {
+        return Ok(Some(server));
     }
     bail!(
         "ambiguous server {name}, because numbering may start at 0 or 1. Use the ID from `kv \
@@ -285,6 +290,8 @@ mod tests {
         assert_eq!(resolve("kv-0=z:1,kv-3=a:1", "kv-1"), Ok(Some(2)));
         assert_eq!(resolve("s4=a:1", "s1"), Ok(Some(1)));
         assert_eq!(resolve("s4=a:1", "node1"), Ok(Some(1)));
+        assert_eq!(resolve("s4=a:1", "kv-0"), Ok(Some(1)));
+        assert_eq!(resolve("s4=a:1", "node00"), Ok(Some(1)));
         assert_eq!(resolve("s4=a:1", ""), Ok(None));
         assert!(
             parse_nodes("kv-0=a:1,kv-00=b:1").is_err()

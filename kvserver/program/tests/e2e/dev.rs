@@ -19,7 +19,7 @@ fn dev_runs_three_servers_and_leaves_no_orphans() {
     let first_port = free_addresses(20).expect("ports")[0].port().to_string();
     let mut command =
         kvserver(&["dev", "--http", &first_port, "--peers", &first_port, "--etcd", &first_port]);
-    command.current_dir(&folder);
+    command.current_dir(&folder).env("KVSERVER_CLUSTER_ADDRESS", "127.0.0.1:1");
     writes_are_applied_once_while_the_leader_is_killed(Program::start(&mut command), folder.path());
     no_server_outlives_the_terminal(Program::start(&mut command), folder.path());
 }

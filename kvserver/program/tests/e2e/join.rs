@@ -186,6 +186,80 @@ fn the_first_server_creates_its_cluster_only_once() {
 }
 
 #[test]
+fn a_lost_identity_is_refused_until_it_is_restored() {
+    let [first, second] = [(); 2].map(|()| Machine::new());
+    let mut first_server = first.start(&["--security-auto"]);
+    let mut second_server = second.start(&[&first.join_option(), &first.token(60)]);
+    second_server.wait_for_line("joined the cluster as a voter");
+    second_server.stop();
+    first_server.stop();
+
+    for (machine, id, other) in [(&first, 1, &second), (&second, 2, &first)] {
+        let assert_refused = |options: &[&str]| {
+            let (_, _, error) = output(machine.command(options).arg("--until-stdin-closes"));
+            assert!(error.contains(&format!("identity.yaml with `{{id: s{id},")), "{error}");
+        };
+        let write_identity = |text: &str| {
+            fs::write(machine.file("identity.yaml"), text).expect("the file is written");
+        };
+        fs::remove_dir_all(machine.file("")).expect("the directory exists");
+        assert_refused(&["--security-auto"]);
+        assert_refused(&["--security-auto", &other.join_option()]);
+        if id != 1 {
+            assert_refused(&[]);
+        }
+
+        fs::create_dir(machine.file("")).expect("no CA was created");
+        for name in ["ca.pem", "ca-key.pem"] {
+            fs::copy(other.file(name), machine.file(name)).expect("the file exists");
+        }
+        assert_refused(&[]);
+        for text in ["", "cluster:", "id: s3"] {
+            write_identity(text);
+            assert_refused(&[]);
+        }
+        let address = machine.cluster.address(1);
+        write_identity(&format!("{{id: s{id}, cluster: {{name: kv, address: \"{address}\"}}}}"));
+    }
+    let _servers = [first.start(&[]), second.start(&[])];
+    second.token(60);
+}
+
+#[test]
+fn an_identity_accepts_every_spelling_of_ids_and_hosts() {
+    for id in ["--id=kv2-1", "--id=kv-0"] {
+        let machine = Machine::new();
+        let hosts = "--api-hosts=a.example:8443,b.example.,[::1],0:0::2,[::3]:80";
+        machine.start(&["--security-auto", id, hosts]);
+        let holders = kv_cluster::certificates::holders(&machine.file("")).expect("certificates");
+        assert_eq!(
+            holders[1].hosts.join(" "),
+            "127.0.0.1 ::1 ::2 ::3 a.example b.example localhost"
+        );
+
+        let mut check = kvserver(&["check", "--cluster-nodes=s1=127.0.0.1:1"]);
+        assert!(output(check.current_dir(machine.cluster.folder())).1.contains("TLS is off"));
+    }
+}
+
+#[test]
+fn replaced_keys_and_certificates_are_kept() {
+    let machine = Machine::new();
+    machine.start(&["--security-auto", "--api-hosts=a.example"]).stop();
+    let read = |name: &str| fs::read(machine.file(name)).expect(name);
+    fs::write(machine.file("root-key.pem"), b"\xff in another format").expect("it is written");
+    let names = ["s1.pem", "root.pem", "root-key.pem"];
+    let before = names.map(read);
+
+    machine.start(&[]).stop();
+    fs::remove_file(machine.file("s1-key.pem")).expect("the file exists");
+    let second_certificate = read("s1.pem");
+    machine.start(&[]).stop();
+    assert_eq!(names.map(|name| read(&format!("{name}.old-1"))), before);
+    assert_eq!(read("s1.pem.old-2"), second_certificate);
+}
+
+#[test]
 fn a_cluster_that_has_grown_from_one_server_is_not_created_again() {
     let [first, second] = [(); 2].map(|()| Machine::new());
     // A server that has always been alone may start over.

@@ -123,6 +123,13 @@ error: node.yaml:10: unknown setting storge; did you mean storage?
     );
     assert_eq!(run(""), "error: node.yaml:1: the file contains no settings\n");
     assert_eq!(run("id: s1\nid: s2\n"), "error: node.yaml:2: duplicate id; first set on line 1\n");
+    for (text, expected) in [
+        ("storage.data: a\nstorage: {data: b}", ":2: duplicate storage.data; first set on line 1"),
+        ("raft: {max_entries: 1, maxEntries: 2}", "duplicate raft.max-entries"),
+        ("log: {level: }", "log.level has no value"),
+    ] {
+        assert!(run(&format!("{text}\nid: x")).contains(expected), "{text}");
+    }
     assert_eq!(
         run("- id: s1\n"),
         "error: node.yaml:1: expected sections, for example `cluster:` with `nodes:`\n"
@@ -293,6 +300,15 @@ fn check_rejects_the_same_settings_as_run() {
         let check_result = run(&["check"], &options);
         assert_eq!(check_result, run(&["run", "--until-stdin-closes"], &options));
         assert!(check_result.0 == Some(2) && check_result.1.contains(expected), "{check_result:?}");
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_wildcard_address_takes_its_port_on_every_interface() {
+    for option in ["--api-listen=0.0.0.0:7001", "--cluster-listen=0.0.0.0:8080"] {
+        let (_, _, error) = output(&mut kvserver(&["check", "--security-unprotected", option]));
+        assert!(error.contains("Use different ports"), "{option}: {error}");
     }
 }
 

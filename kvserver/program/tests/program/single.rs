@@ -181,6 +181,16 @@ fn log_directory_keeps_a_limited_number_of_days(cluster: &Cluster) {
         read_log(cluster.folder()).filter(|log| log.contains("took a snapshot"))
     });
 
+    // So does the next line after only the file was deleted.
+    for file in cluster.folder().join("log/s1").read_dir().expect("the directory exists") {
+        fs::remove_file(file.expect("the directory is readable").path()).expect("the file exists");
+    }
+    wait_for("there is a new file", || {
+        http_ok(http_port, "PUT", "/kv/greeting", "again")?;
+        http_ok(http_port, "POST", "/cluster/snapshot", "")?;
+        read_log(cluster.folder()).filter(|log| log.contains("took a snapshot"))
+    });
+
     // The log directory also records why startup failed: here, the data directory is in use.
     let mut other = start();
     assert_eq!(other.wait_for_exit().code(), Some(1));
