@@ -16,7 +16,7 @@ use labrpc::real::{HostOptions, RealHost};
 use labrpc::schema::Node;
 use labrpc::tcp::{self, Connection, Unreachable};
 use labrpc::{End, Host, context};
-use portable_tokio::time::{Instant, sleep, timeout};
+use portable_tokio::time::{Instant, sleep, timeout, timeout_at};
 use raftlab_types::Op;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
@@ -167,12 +167,7 @@ impl Cluster {
         while let Some((address, answer)) = answers.next().await {
             match answer {
                 // Another server may know the leader.
-                Ok(Err(
-                    error @ (NodeError::NoLeader
-                    | NodeError::Busy
-                    | NodeError::Removed
-                    | NodeError::Stopping),
-                )) => refusal = Some(error),
+                Ok(Err(error)) if NodeError::TRY_ANOTHER.contains(&error) => refusal = Some(error),
                 Ok(answer) => return Ok(answer),
                 Err(error) => reasons.push((address.to_owned(), describe_rpc_error(&error))),
             }
@@ -194,51 +189,75 @@ impl Cluster {
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, NodeError> {
         let deadline = Instant::from_std(deadline.into());
+        self.try_send_once(deadline, request).await.unwrap_or(Err(NodeError::NoLeader))
+    }
+
+    /// Like [`send_once`](Cluster::send_once). The outer error says why no server got the request.
+    pub(crate) async fn try_send_once<T>(
+        &self,
+        deadline: Instant,
+        request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<Result<T, NodeError>, String> {
+        let mut reasons = BTreeMap::new();
+        let mut refusal = None;
         loop {
-            let mut reason = NodeError::NoLeader;
-            for index in self.rotation.order() {
+            // Probe first: a request to a server that hangs could not be repeated elsewhere.
+            let mut probes = self.rotation.probe();
+            while let Ok(Some((index, probe))) = timeout_at(deadline, probes.next()).await {
                 let (address, node) = &self.nodes()[index];
-                // Skip a server that is shutting down: it may close the connection while the
-                // request is on its way, which would leave the outcome unknown.
-                if self.rotation.is_stopping(address) {
-                    reason = NodeError::Stopping;
-                    continue;
-                }
-
-                let time_left = deadline.saturating_duration_since(Instant::now());
-                let response = timeout(time_left, request(node)).await;
-                // A server that hangs or is cut off must not get the next write too.
-                let has_failed = match &response {
-                    Ok(Ok(result)) => {
-                        matches!(result, Err(NodeError::NoLeader | NodeError::Unknown))
-                    }
-                    Ok(Err(_)) | Err(_) => true,
+                let result = match probe {
+                    Ok(()) => self.send_to(index, deadline, request(node)).await,
+                    Err(error) => Err(error),
                 };
-                self.rotation.set_failed(index, has_failed);
-                let response = match response {
-                    Ok(Ok(response)) => response,
-                    // The request was never sent.
-                    Ok(Err(RpcError::Send(_))) => continue,
-                    Ok(Err(_)) | Err(_) => return Err(NodeError::Unknown),
-                };
-
-                // Go on to the next server only if this one has certainly not applied the request.
-                match response {
-                    Err(NodeError::Stopping) => {
-                        self.rotation.mark_stopping(address);
-                        reason = NodeError::Stopping;
+                match result {
+                    Ok(Err(error)) if NodeError::TRY_ANOTHER.contains(&error) => {
+                        refusal = Some(error)
                     }
-                    Err(error @ (NodeError::NoLeader | NodeError::Busy | NodeError::Removed)) => {
-                        reason = error
-                    }
-                    result => return result,
+                    Ok(response) => return Ok(response),
+                    Err(error) => _ = reasons.insert(address.as_str(), describe_rpc_error(&error)),
                 }
             }
             if Instant::now() + RETRY_DELAY >= deadline {
-                return Err(reason);
+                return refusal.map(Err).ok_or_else(|| self.timeout_message(&reasons));
             }
             sleep(RETRY_DELAY).await;
         }
+    }
+
+    /// Makes a call to one server. The outer error means that it was never sent.
+    async fn send_to<T>(
+        &self,
+        index: usize,
+        deadline: Instant,
+        call: impl Future<Output = Result<Result<T, NodeError>, RpcError>>,
+    ) -> Result<Result<T, NodeError>, RpcError> {
+        // Skip a server that is shutting down: it may close the connection while the request is on
+        // its way, which would leave the outcome unknown.
+        if self.rotation.is_stopping(index) {
+            return Ok(Err(NodeError::Stopping));
+        }
+        let result = match timeout_at(deadline, call).await {
+            Ok(result @ (Ok(_) | Err(RpcError::Send(_)))) => result,
+            Ok(Err(_)) | Err(_) => Ok(Err(NodeError::Unknown)),
+        };
+
+        // A server that hangs or is cut off must not get the next write too.
+        let failed = matches!(result, Err(_) | Ok(Err(NodeError::NoLeader | NodeError::Unknown)));
+        self.rotation.set_failed(index, failed);
+        if let Ok(Err(NodeError::Stopping)) = result {
+            self.rotation.mark_stopping(index);
+        }
+        result
+    }
+
+    /// Lists each server's last error. `reasons` has them by address.
+    pub(crate) fn timeout_message(&self, reasons: &BTreeMap<&str, String>) -> String {
+        let mut descriptions = Vec::new();
+        for (address, _) in self.nodes() {
+            let reason = reasons.get(address.as_str()).map_or("request timed out", String::as_str);
+            descriptions.push(format!("{address}: {reason}"));
+        }
+        format!("no server could execute the request: {}", descriptions.join("; "))
     }
 
     /// Returns every cluster member with an address that this program can reach. Configured
@@ -270,8 +289,10 @@ impl Cluster {
             results.insert(server, Err("no response (other servers did respond)".to_owned()));
         }
 
-        // Wait for the first result as long as it takes, but only briefly for each further one.
-        if let Some((server, result)) = requests.next().await {
+        // Wait for the first response as long as it takes, but only briefly for each further one.
+        while !results.values().any(Result::is_ok)
+            && let Some((server, result)) = requests.next().await
+        {
             results.insert(server, result);
         }
         while let Ok(Some((server, result))) = timeout(NEXT_RESPONSE_TIMEOUT, requests.next()).await

@@ -245,8 +245,9 @@ pub async fn exchange(
     extension: &[u8],
 ) -> io::Result<Reply> {
     let payload = [&encode(hello), extension].concat();
-    let length = u16::try_from(payload.len())
-        .map_err(|_| invalid_data_error("the cluster name is too long"))?;
+    let Ok(length @ ..=MAX_HELLO_BYTES) = u16::try_from(payload.len()) else {
+        return Err(invalid_data_error("the cluster name or the login is too long"));
+    };
     let message = [&MAGIC[..], &PROTOCOL.to_be_bytes(), &length.to_be_bytes(), &payload].concat();
     stream.write_all(&message).await?;
     read_reply(stream).await

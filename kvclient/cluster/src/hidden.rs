@@ -4,6 +4,7 @@
 //! This module sends no requests. Its caller executes each read that `next_read` returns, and
 //! passes the result to `advance`.
 
+use crate::auth::keys_with_prefix;
 use kv_store::{Keys, Pair, Read, ReadResult};
 
 /// Number of pairs per read. A pair can be up to 1.5 MiB, and a message up to 16 MiB.
@@ -19,9 +20,7 @@ pub struct HiddenPairs {
 impl HiddenPairs {
     /// Starts at the first key with this prefix.
     pub fn with_prefix(prefix: impl AsRef<[u8]>) -> HiddenPairs {
-        let prefix = prefix.as_ref();
-        let keys = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
-        HiddenPairs { remaining_keys: Some(keys) }
+        HiddenPairs { remaining_keys: Some(keys_with_prefix(prefix.as_ref())) }
     }
 
     /// Returns the next read to perform, or `None` when the scan is complete.

@@ -319,29 +319,13 @@ pub struct KeyValue {
 
 /// Converts a key, a value or both for JSON output.
 pub fn key_value(key: Option<&[u8]>, value: Option<&[u8]>) -> KeyValue {
-    let key = key.map(TextOrBase64::new).unwrap_or_default();
-    let value = value.map(TextOrBase64::new).unwrap_or_default();
+    let text = |bytes: &[u8]| str::from_utf8(bytes).ok().map(str::to_owned);
+    let base64 = |bytes: &[u8]| str::from_utf8(bytes).is_err().then(|| STANDARD.encode(bytes));
     KeyValue {
-        key: key.text,
-        key_base64: key.base64,
-        value: value.text,
-        value_base64: value.base64,
-    }
-}
-
-/// The two JSON fields for a key or a value. At most one is set.
-#[derive(Default)]
-struct TextOrBase64 {
-    text: Option<String>,
-    base64: Option<String>,
-}
-
-impl TextOrBase64 {
-    fn new(bytes: &[u8]) -> TextOrBase64 {
-        match std::str::from_utf8(bytes) {
-            Ok(text) => TextOrBase64 { text: Some(text.to_owned()), base64: None },
-            Err(_) => TextOrBase64 { text: None, base64: Some(STANDARD.encode(bytes)) },
-        }
+        key: key.and_then(text),
+        key_base64: key.and_then(base64),
+        value: value.and_then(text),
+        value_base64: value.and_then(base64),
     }
 }
 
@@ -372,7 +356,7 @@ pub struct JsonEvent {
 }
 
 /// The result of a command.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub struct JsonAnswer {
     revision: Revision,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -424,16 +408,7 @@ pub fn event(event: &Event) -> JsonEvent {
 /// Converts an answer for JSON output.
 pub fn answer(answer: &Answer) -> JsonAnswer {
     let pairs = |pairs: &[Pair]| pairs.iter().map(pair).collect::<Vec<_>>();
-    let mut json = JsonAnswer {
-        revision: answer.revision,
-        succeeded: None,
-        answers: None,
-        pairs: None,
-        more: None,
-        count: None,
-        deleted: None,
-        previous: Vec::new(),
-    };
+    let mut json = JsonAnswer { revision: answer.revision, ..JsonAnswer::default() };
     match &answer.done {
         Done::Read(result) => {
             json.pairs = Some(pairs(&result.pairs));

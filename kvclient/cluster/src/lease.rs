@@ -3,11 +3,13 @@
 use crate::store_client::{Failure, StoreClient};
 use kv_store::LeaseId;
 use portable_tokio::sync::Notify;
-use portable_tokio::time::{Instant, sleep_until, timeout_at};
+use portable_tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use std::cell::Cell;
 use std::time::Duration;
 
 const RENEWALS_PER_TTL: u32 = 6;
+/// How long finished work waits for its lease to be revoked. The lease expires anyway.
+const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A lease that is renewed six times per TTL period. It counts as lost if it cannot be renewed for
 /// half of its TTL, which leaves the other half for ending the work.
@@ -24,6 +26,37 @@ pub struct HeldLease {
 impl HeldLease {
     pub(crate) fn new(id: LeaseId, ttl: Duration, renewed_at: Instant) -> HeldLease {
         HeldLease { id, ttl, renewed_at: Cell::new(renewed_at), renewal: Notify::new() }
+    }
+
+    pub(crate) async fn grant(client: &StoreClient, seconds: u32) -> Result<HeldLease, Failure> {
+        let ttl = Duration::from_secs(seconds.into());
+        let mut sent_at = Instant::now();
+        let id = client.grant(seconds).await?;
+        // After a slow grant, as during an election, the lease could count as lost from the start.
+        if sent_at.elapsed() > ttl / RENEWALS_PER_TTL {
+            sent_at = Instant::now();
+            client.renew(id).await?;
+        }
+        Ok(HeldLease::new(id, ttl, sent_at))
+    }
+
+    /// Keeps the lease alive until `work` finishes.
+    pub(crate) async fn hold<T>(
+        &self,
+        client: &StoreClient,
+        subject: &str,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let result = portable_tokio::select! {
+            // Poll the lease first: a command that was terminated because the lease was lost must
+            // not count as successful.
+            biased;
+            failure = self.keep_alive(client, subject) => return Err(failure),
+            result = work => result,
+        };
+        // Revoke the lease, so that other clients need not wait until it expires.
+        let _ = timeout(REVOKE_TIMEOUT, client.revoke(self.id)).await;
+        result
     }
 
     fn deadline(&self) -> Instant {
@@ -79,17 +112,6 @@ pub async fn with_lease<T>(
     seconds: u32,
     work: impl AsyncFnOnce(&HeldLease) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let sent_at = Instant::now();
-    let id = client.grant(seconds).await?;
-    let lease = HeldLease::new(id, Duration::from_secs(seconds.into()), sent_at);
-    let result = portable_tokio::select! {
-        // Poll the lease first: a command that was terminated because the lease was lost must not
-        // count as successful.
-        biased;
-        failure = lease.keep_alive(client, subject) => return Err(failure),
-        result = work(&lease) => result,
-    };
-    // Revoke the lease, so that other clients need not wait until it expires.
-    let _ = client.revoke(id).await;
-    result
+    let lease = HeldLease::grant(client, seconds).await?;
+    lease.hold(client, subject, work(&lease)).await
 }

@@ -4,9 +4,9 @@
 //! first holds the lock. If it fails, its lease expires and the next client takes over. The scheme
 //! is compatible with etcd's own tools, so both can contend for the same lock.
 
-use crate::lease::{HeldLease, with_lease};
+use crate::lease::HeldLease;
 use crate::protocol::Consistency;
-use crate::store_client::{Failure, RESPONSE_TIMEOUT, StoreClient};
+use crate::store_client::{Failure, MAX_TIMEOUT, RESPONSE_TIMEOUT, StoreClient};
 use kv_store::{
     Answer, Bytes, Command, Compare, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put,
     Read, Relation, Revision, Txn,
@@ -33,8 +33,7 @@ async fn join_queue(
     let key: Bytes = (&format!("{name}/{lease:x}")).into();
     let compare =
         Compare { keys: Keys::One(key.clone()), is: Relation::Equal, to: Operand::Created(0) };
-    let put =
-        Put { key: key.clone(), value: Some(value.into()), lease: Some(lease), previous: false };
+    let put = Put { lease: Some(lease), ..Put::new(&key[..], value) };
     let txn =
         Txn { compare: vec![compare], success: vec![Operation::Put(put)], failure: Vec::new() };
     let Answer { revision, .. } = client.execute(&Command::Do(Operation::Txn(txn))).await?;
@@ -96,7 +95,7 @@ async fn wait_for_turn(
     subject: &str,
     position: &QueuePosition,
 ) -> Result<(), Failure> {
-    let deadline = timeout.map(|timeout| Instant::now() + timeout);
+    let deadline = timeout.map(|timeout| Instant::now() + timeout.min(MAX_TIMEOUT));
     let mut has_reported = false;
     // A single read shows both that this client's key still exists and which key precedes it.
     let read_own_and_previous = Read {
@@ -198,16 +197,15 @@ pub async fn with_lock<T>(
         return Err(Failure::Usage("the name must not be empty".to_owned()));
     }
     let subject = format!("{kind} {name:?}");
-    with_lease(client, &subject, seconds, async |lease| {
-        let position = join_queue(client, name, lease.id, value).await?;
-        portable_tokio::select! {
-            waited = wait_for_turn(client, request, &subject, &position) => waited?,
-            () = interrupted => return Err(Failure::No("interrupted while waiting".to_owned())),
-        }
+    let mut interrupted = std::pin::pin!(interrupted);
+    let lease = unless(&mut interrupted, HeldLease::grant(client, seconds)).await?;
+    let wait_and_work = async {
+        let position = unless(&mut interrupted, join_queue(client, name, lease.id, value)).await?;
+        unless(&mut interrupted, wait_for_turn(client, request, &subject, &position)).await?;
 
         // The lock is held. Run the work, but stop it if the key disappears.
         portable_tokio::select! {
-            done = work(&position, lease) => done,
+            done = work(&position, &lease) => done,
             lost = wait_until_lost(client, &position) => {
                 lost?;
                 let key = String::from_utf8_lossy(&position.key).into_owned();
@@ -216,6 +214,16 @@ pub async fn with_lock<T>(
                 )))
             }
         }
-    })
-    .await
+    };
+    lease.hold(client, &subject, wait_and_work).await
+}
+
+async fn unless<T>(
+    interrupted: impl Future<Output = ()>,
+    step: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    portable_tokio::select! {
+        result = step => result,
+        () = interrupted => Err(Failure::No("interrupted while waiting".to_owned())),
+    }
 }

@@ -38,21 +38,25 @@ pub fn parse_server_id(text: &str) -> Option<Server> {
 /// StatefulSet: if the members' host names follow that pattern, `kv-0` means s1.
 pub fn resolve_server_name(name: &str, members: &[Member]) -> Option<Server> {
     let prefix = name.trim_end_matches(|c: char| c.is_ascii_digit());
+    // An ID means the same whatever the hosts are called.
+    if matches!(prefix, "" | "s") {
+        return parse_server_id(name);
+    }
+    let mut hosts = members
+        .iter()
+        .filter_map(|member| Some((member.address.split(['.', ':']).next()?, member.server)));
+    let on_this_host: Vec<_> = hosts.clone().filter(|(host, _)| *host == name).collect();
+    if let [(_, server)] = on_this_host[..] {
+        return Some(server);
+    }
+
     // Find a member whose host name has the same prefix, and take the difference between its ID and
     // the number in its host name.
-    let offset = members.iter().find_map(|member| {
-        let host = member.address.split(['.', ':']).next()?;
-        let host_number: u8 = host.strip_prefix(prefix)?.parse().ok()?;
-        let Server(id) = member.server;
-        id.checked_sub(host_number)
-    });
-    match offset {
-        Some(offset) if !prefix.is_empty() => {
-            let number: u8 = name[prefix.len()..].parse().ok()?;
-            number.checked_add(offset).map(Server)
-        }
-        _ => parse_server_id(name),
-    }
+    let offset = hosts
+        .find_map(|(host, Server(id))| id.checked_sub(host.strip_prefix(prefix)?.parse().ok()?));
+    let Some(offset) = offset else { return parse_server_id(name) };
+    let number: u8 = name[prefix.len()..].parse().ok()?;
+    number.checked_add(offset).map(Server)
 }
 
 /// How stale a read may be.
@@ -212,6 +216,12 @@ pub enum NodeError {
     /// receive `Invalid`.
     #[error(transparent)]
     Auth(#[from] AuthError),
+}
+
+impl NodeError {
+    /// The errors after which a request has had no effect, and another server may execute it.
+    pub(crate) const TRY_ANOTHER: [NodeError; 4] =
+        [NodeError::NoLeader, NodeError::Busy, NodeError::Removed, NodeError::Stopping];
 }
 
 /// The status of a server.
@@ -484,7 +494,12 @@ mod tests {
         };
         let zero_based = [new_member(2, "kv-1.kv:7001"), new_member(3, "kv-2.kv:7001")];
         let one_based = [new_member(1, "node-1:7001"), new_member(2, "10.0.0.2:7001")];
+        let swapped = [new_member(1, "db-2:7001"), new_member(2, "db-1.example:7001")];
+        let like_ids = [new_member(1, "s0:7001"), new_member(2, "s1:7001")];
         for (name, members, server) in [
+            ("db-2", &swapped, Some(1)),
+            ("db-1", &swapped, Some(2)),
+            ("s1", &like_ids, Some(1)),
             ("kv-0", &zero_based, Some(1)),
             ("kv-3", &zero_based, Some(4)),
             ("s1", &zero_based, Some(1)),

@@ -18,8 +18,7 @@ use futures::stream::FuturesUnordered;
 use labrpc::context;
 use portable_tokio::sync::watch;
 use portable_tokio::time::{Instant, sleep, timeout};
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::Cell;
 use std::time::Duration;
 use tarpc::client::RpcError;
 
@@ -35,56 +34,66 @@ const SHUTDOWN_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) struct Rotation {
     /// The address of each server, and its client.
     pub(crate) nodes: Vec<(String, NodeClient)>,
-    /// For each index of `nodes`, when the server failed to respond, unless it has since.
-    failed_at: Vec<Cell<Option<Instant>>>,
-    /// When each address last reported that it is shutting down.
-    stopping: RefCell<BTreeMap<String, Instant>>,
+    /// The last contact with each of `nodes`.
+    contacts: Vec<Cell<Contact>>,
+    /// When each of `nodes` last reported that it is shutting down.
+    stopping: Vec<Cell<Option<Instant>>>,
+}
+
+/// How the last request to a server has ended. Servers are tried in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Contact {
+    Responded,
+    Untried,
+    FailedAt(Instant),
 }
 
 impl Rotation {
     pub(crate) fn new(nodes: Vec<(String, NodeClient)>) -> Rotation {
-        let failed_at = nodes.iter().map(|_| Cell::new(None)).collect();
-        Rotation { nodes, failed_at, stopping: RefCell::default() }
+        let contacts = vec![Cell::new(Contact::Untried); nodes.len()];
+        Rotation { contacts, stopping: vec![Cell::new(None); nodes.len()], nodes }
     }
 
-    pub(crate) fn mark_stopping(&self, address: &str) {
-        self.stopping.borrow_mut().insert(address.to_owned(), Instant::now());
+    pub(crate) fn mark_stopping(&self, index: usize) {
+        self.stopping[index].set(Some(Instant::now()));
     }
 
-    /// Returns whether the server at this address has just reported that it is shutting down.
-    pub(crate) fn is_stopping(&self, address: &str) -> bool {
-        self.stopping.borrow().get(address).is_some_and(|since| since.elapsed() < SHUTDOWN_PERIOD)
+    /// Returns whether this server has just reported that it is shutting down.
+    pub(crate) fn is_stopping(&self, index: usize) -> bool {
+        self.stopping[index].get().is_some_and(|since| since.elapsed() < SHUTDOWN_PERIOD)
     }
 
     /// Returns whether the server at this address failed to respond last time.
     pub(crate) fn is_unresponsive(&self, address: &str) -> bool {
-        self.indexes_of(address).any(|index| self.failed_at[index].get().is_some())
+        self.nodes.iter().zip(&self.contacts).any(|((node_address, _), contact)| {
+            node_address == address && matches!(contact.get(), Contact::FailedAt(_))
+        })
     }
 
-    /// Tries the server at this address last, until it responds again.
-    pub(crate) fn deprioritize(&self, address: &str) {
-        for index in self.indexes_of(address) {
-            self.set_failed(index, true);
-        }
-    }
-
+    /// A server that has failed is tried last, until it responds again.
     pub(crate) fn set_failed(&self, index: usize, has_failed: bool) {
-        self.failed_at[index].set(has_failed.then(Instant::now));
+        let new = if has_failed { Contact::FailedAt(Instant::now()) } else { Contact::Responded };
+        self.contacts[index].set(new);
     }
 
     /// Returns the indexes of `nodes` in the order in which to try them. The latest failure comes
     /// last, so that each server gets a turn even after all have failed.
     pub(crate) fn order(&self) -> Vec<usize> {
         let mut order: Vec<usize> = (0..self.nodes.len()).collect();
-        order.sort_by_key(|&index| self.failed_at[index].get());
+        order.sort_by_key(|&index| self.contacts[index].get());
         order
     }
 
-    /// Returns the indexes of the servers with this address, which the user may have repeated.
-    fn indexes_of(&self, address: &str) -> impl Iterator<Item = usize> {
-        (0..self.nodes.len()).filter(move |&index| {
-            let (node_address, _) = &self.nodes[index];
-            node_address == address
+    /// Yields each server's index as soon as it is known whether the server responds. One that
+    /// responded last time is not asked again.
+    pub(crate) fn probe(&self) -> impl StreamExt<Item = (usize, Result<(), RpcError>)> + Unpin {
+        self.take_turns(move |index, turn| async move {
+            let request = async |node: &NodeClient| match self.contacts[index].get() {
+                Contact::Responded => Ok(()),
+                _ => node.status(context()).await.map(drop),
+            };
+            let (_, result) = self.ask_in_turn(index, turn, &request).await;
+            (index, result)
         })
     }
 
@@ -93,11 +102,14 @@ impl Rotation {
         &'a self,
         request: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
     ) -> impl StreamExt<Item = (&'a str, Result<T, RpcError>)> + Unpin {
+        self.take_turns(move |index, turn| self.ask_in_turn(index, turn, request))
+    }
+
+    fn take_turns<F>(&self, attempt: impl Fn(usize, Turn) -> F) -> FuturesUnordered<F> {
         let current = watch::Sender::new(0);
         let attempts = FuturesUnordered::new();
         for (position, index) in self.order().into_iter().enumerate() {
-            let turn = Turn { position, current: current.clone() };
-            attempts.push(self.ask_in_turn(index, turn, request));
+            attempts.push(attempt(index, Turn { position, current: current.clone() }));
         }
         attempts
     }

@@ -96,15 +96,14 @@ impl Cluster {
             return Ok(Err(error.into()));
         }
 
-        // Send the write to the first responsive server, or to the first of all if there is none.
+        // Send the write to the server that is most likely to respond.
         let start = Instant::now();
-        let nodes = self.nodes();
-        let responsive = nodes.iter().find(|(address, _)| !self.rotation.is_unresponsive(address));
-        let (address, _) = responsive.or(nodes.first()).ok_or(ClusterError::NoAddress)?;
+        let index = *self.rotation.order().first().ok_or(ClusterError::NoAddress)?;
+        let (address, _) = &self.nodes()[index];
         let (node, handshake) = self.connect_reserving(address, timeouts);
         let response = node.operate_reserved(context(), request.call).await;
         if !matches!(response, Ok(Response::Done(_))) {
-            self.rotation.deprioritize(address);
+            self.rotation.set_failed(index, true);
         }
 
         // Without a reservation, the handshake has failed and the write was never sent.

@@ -19,6 +19,8 @@ use tarpc::client::RpcError;
 
 /// Timeout for a response from one server.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longer timeouts, such as `Duration::MAX`, could overflow a deadline.
+pub(crate) const MAX_TIMEOUT: Duration = Duration::from_secs(u32::MAX as u64);
 /// Delay between retry rounds.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Maximum time that a server may hold a watch request before responding.
@@ -82,7 +84,7 @@ impl StoreClient {
     /// Connects to the cluster at these addresses. The timeout in the options applies to a request
     /// with all its retries.
     pub fn new(servers: Vec<String>, options: Options) -> StoreClient {
-        let timeout = options.timeout;
+        let timeout = options.timeout.min(MAX_TIMEOUT);
         // Leave time for the other servers if one does not respond.
         let options = Options { timeout: timeout.min(RESPONSE_TIMEOUT), ..options };
         StoreClient {
@@ -167,23 +169,10 @@ impl StoreClient {
             }
 
             if Instant::now() + RETRY_DELAY >= deadline {
-                return Err(self.timeout_failure(&reasons));
+                return Err(Failure::Cluster(self.cluster.timeout_message(&reasons)));
             }
             sleep(RETRY_DELAY).await;
         }
-    }
-
-    /// Returns the failure that lists each server's last error. `reasons` has them by address.
-    fn timeout_failure(&self, reasons: &BTreeMap<&str, String>) -> Failure {
-        let mut descriptions = Vec::new();
-        for (address, _) in self.cluster.nodes() {
-            let reason = reasons.get(address.as_str()).map_or("request timed out", String::as_str);
-            descriptions.push(format!("{address}: {reason}"));
-        }
-        Failure::Cluster(format!(
-            "no server could execute the request: {}",
-            descriptions.join("; ")
-        ))
     }
 
     /// Retries a request until the cluster responds, no matter how long it is unavailable. Intended
@@ -216,12 +205,14 @@ impl StoreClient {
             match answer {
                 Ok(Ok(_)) => break,
                 Ok(Err(NodeError::Auth(error))) => return Err(Failure::Usage(error.to_string())),
-                // A client without a certificate is refused during the handshake. A refusal for
-                // lack of a leader says nothing about the login.
+                // A client without a certificate is refused during the handshake. A refusal
+                // because of the server's state says nothing about the login.
                 Err(RpcError::Send(error)) if self.options.credentials.is_some() => {
                     if let Some(Unreachable { why, .. }) = error.downcast_ref::<Unreachable>()
                         && why.kind() == ErrorKind::PermissionDenied
-                        && why.to_string() != NodeError::NoLeader.to_string()
+                        && !NodeError::TRY_ANOTHER
+                            .map(|error| error.to_string())
+                            .contains(&why.to_string())
                     {
                         return Err(Failure::Usage(why.to_string()));
                     }
@@ -252,7 +243,8 @@ impl StoreClient {
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, Failure> {
-        match self.cluster.send_once(Instant::now() + self.timeout, request).await {
+        let response = self.cluster.try_send_once(Instant::now() + self.timeout, request).await;
+        match response.map_err(Failure::Cluster)? {
             Ok(answer) => Ok(answer),
             Err(error @ (NodeError::Invalid(_) | NodeError::TooLarge(_) | NodeError::Auth(_))) => {
                 Err(Failure::Usage(error.to_string()))
@@ -288,15 +280,9 @@ impl StoreClient {
 
     /// Creates a lease with this TTL.
     pub async fn grant(&self, seconds: u32) -> Result<LeaseId, Failure> {
-        loop {
-            let lease = random_lease_id()?;
-            match self.execute(&Command::Grant { lease, seconds: seconds.into() }).await {
-                Ok(_) => return Ok(lease),
-                // Another client has chosen the same random ID.
-                Err(Failure::Usage(reason)) if reason == CommandError::LeaseExists.to_string() => {}
-                Err(error) => return Err(error),
-            }
-        }
+        let lease = random_lease_id()?;
+        self.execute(&Command::Grant { lease, seconds: seconds.into() }).await?;
+        Ok(lease)
     }
 
     /// Renews a lease. Returns its remaining TTL in seconds, measured from the time of the call.

@@ -92,7 +92,11 @@ fn a_ca_that_cannot_issue_a_valid_certificate_replaces_nothing() {
         encrypted_ca.path(),
         "pkey -in node-key.pem -aes128 -passout pass:secret -out ca-key.pem",
     );
+    let other_ca = external_ca_folder(CREATE_SEC1_KEY, "");
+    openssl(other_ca.path(), &CREATE_SEC1_KEY.replace("FILE", "ca-key.pem"));
+    openssl(other_ca.path(), "req -x509 -key ca-key.pem -out ca.pem -subj /CN=Other");
     for (folder, cause) in [
+        (other_ca, "another CA"),
         (mismatched_ca, "not the key of"),
         (constrained_ca, "NameConstraint"),
         (encrypted_ca, "passphrase"),

@@ -199,10 +199,10 @@ impl Client {
 
         let response = self.worker.spawn(async move |store| {
             let execute = async |node: &NodeClient| node.execute(context(), command.clone()).await;
-            store.cluster.send_once(Instant::now() + store.timeout, execute).await
+            store.cluster.try_send_once(Instant::now() + store.timeout, execute).await
         });
         let Ok(response) = response.await else { return Err(Error::OutcomeUnknown) };
-        response.map_err(Error::from_write)?.map_err(Error::refused)
+        response.map_err(Cause::Unavailable)?.map_err(Error::from_write)?.map_err(Error::refused)
     }
 }
 

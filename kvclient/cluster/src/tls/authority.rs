@@ -4,7 +4,7 @@
 
 use crate::tls::Anchor;
 use crate::tls::key::Key;
-use crate::tls::pem::{read_certificates, replace, to_pem};
+use crate::tls::pem::{Replacement, read_certificates, to_pem};
 use crate::tls::verify::{Verifier, server_names};
 use crate::tls::x509::{Names, is_issued_by, parse};
 use kv_store::auth::Secret;
@@ -251,7 +251,8 @@ impl Authority {
     /// place.
     pub fn reissue(&self, certificate: &Path, key: &Path, year: i32) -> io::Result<()> {
         let names = Names::of(&read_certificates(certificate)?[0]);
-        replace(certificate, &self.issue(&names, &Key::read(key)?, year)?)
+        let issued = self.issue(&names, &Key::read(key)?, year)?;
+        Replacement::prepare_certificate(certificate, &issued)?.commit()
     }
 }
 

@@ -12,7 +12,7 @@
 use crate::tls::authority::VALIDITY_YEARS;
 use crate::tls::key::Key;
 use crate::tls::pem::{Replacement, read_certificates, replace, to_pem};
-use crate::tls::x509::{Names, common_name, expiry_times, is_issued_by, parse};
+use crate::tls::x509::{Names, common_name, expiry_time, is_issued_by, names_other_issuer, parse};
 use crate::tls::{ANY_SERVER, Anchor, Authority, Files, Tls, server_name};
 use kv_store::auth::Secret;
 use labrpc::private;
@@ -96,20 +96,24 @@ pub fn make(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Path
     }
 
     let authority = open_authority(folder)?;
-    for holder in holders {
+    let mut written = Vec::new();
+    let result = holders.iter().try_for_each(|holder| {
         let key = Key::generate()?;
         let certificate = authority.issue(&holder.names(), &key, year)?;
-        let certificate_path = holder.certificate_path(folder);
-        let key_path = holder.key_path(folder);
-        write_new_key(&key_path, &key.pem)?;
-        if let Err(error) = write_new_certificate(&certificate_path, &certificate) {
-            // Remove the key: without a certificate, it would block the next attempt.
-            let _ = fs::remove_file(&key_path);
-            return Err(error);
+        write_new_key(&holder.key_path(folder), &key.pem)?;
+        written.push(holder.key_path(folder));
+        write_new_certificate(&holder.certificate_path(folder), &certificate)?;
+        written.push(holder.certificate_path(folder));
+        created.extend([holder.certificate_path(folder), holder.key_path(folder)]);
+        Ok(())
+    });
+    if result.is_err() {
+        // These files would block the next attempt.
+        for path in written {
+            let _ = fs::remove_file(path);
         }
-        created.extend([certificate_path, key_path]);
     }
-    Ok(created)
+    result.map(|()| created)
 }
 
 /// Returns the holders of all certificates in a directory, as read from the certificates.
@@ -130,7 +134,10 @@ pub fn holders(folder: &Path) -> io::Result<Vec<Holder>> {
         if name == "ca" || !folder.join(format!("{name}-key.pem")).exists() {
             continue;
         }
-        holders.push(Holder::read(folder, name)?);
+        // An earlier CA may be kept under another name.
+        if !parse(&read_certificates(&path)?[0]).is_ok_and(|parsed| parsed.is_ca()) {
+            holders.push(Holder::read(folder, name)?);
+        }
     }
     holders.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(holders)
@@ -148,12 +155,22 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
     for holder in holders {
         let path = holder.certificate_path(folder);
         let mut names = holder.names();
-        // The common name is the user, whatever the file is called.
-        if let Ok(old_chain) = read_certificates(&path) {
-            names.common_name = common_name(&old_chain[0]);
+        let key = Key::read(&holder.key_path(folder))?;
+        let Ok(old_chain) = read_certificates(&path) else {
+            replacements.push(Replacement::prepare(&path, &authority.issue(&names, &key, year)?)?);
+            continue;
+        };
+        if names_other_issuer(&old_chain, &read_certificates(&folder.join("ca.pem"))?) {
+            return Err(io::Error::other(format!(
+                "cannot renew {}: another CA has issued it. Move it out of the directory",
+                path.display()
+            )));
         }
-        let certificate = authority.issue(&names, &Key::read(&holder.key_path(folder))?, year)?;
-        replacements.push(Replacement::prepare(&path, &certificate)?);
+
+        // The common name is the user, whatever the file is called.
+        names.common_name = common_name(&old_chain[0]);
+        let certificate = authority.issue(&names, &key, year)?;
+        replacements.push(Replacement::prepare_certificate(&path, &certificate)?);
     }
     replacements.into_iter().try_for_each(Replacement::commit)?;
     Ok(holders.iter().map(|holder| holder.certificate_path(folder)).collect())
@@ -236,9 +253,7 @@ pub fn renew_authority(folder: &Path, year: i32) -> io::Result<()> {
 /// # Errors
 /// Returns an error if the file cannot be read.
 pub fn is_due(file: &Path, year: i32) -> io::Result<bool> {
-    // Only the first certificate's own expiry matters, so let it stand in for its CA.
-    let first = [read_certificates(file)?.remove(0)];
-    let expiry = expiry_times(&first, &first).map_err(io::Error::other)?.certificate;
+    let expiry = expiry_time(&parse(&read_certificates(file)?[0])?);
     Ok(expiry < SystemTime::from(rcgen::date_time_ymd(year + VALIDITY_YEARS, 1, 1)))
 }
 

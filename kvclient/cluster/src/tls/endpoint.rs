@@ -3,13 +3,14 @@
 //! The files are read again when they change, so certificates can be replaced without a restart. No
 //! task watches them: they are checked when the configuration is used, at most once a second.
 
+use crate::tls::pem::{parse_certificates, read_text};
 use crate::tls::plaintext::{Socket, open};
 use crate::tls::verify::{
     Verifier, explain_tls_error, is_valid_for, provider, server_names, wrong_authority_message,
     wrong_server_message,
 };
 use crate::tls::x509::expiry_times;
-use crate::tls::{Expiry, KeyId, PeerCertificate, server_name};
+use crate::tls::{ANY_SERVER, Expiry, KeyId, PeerCertificate, server_name};
 use portable_tokio::time::Instant;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -80,38 +81,22 @@ pub(super) struct Config {
     pub(super) verifier: Verifier,
 }
 
-/// An acceptor for each combination of [`AcceptOptions`].
+/// The configurations in which a client certificate is required and optional.
 struct Acceptors {
-    required: TlsAcceptor,
-    required_http2: TlsAcceptor,
-    optional: TlsAcceptor,
-    optional_http2: TlsAcceptor,
+    required: ServerConfig,
+    optional: ServerConfig,
 }
 
 impl Acceptors {
-    /// Takes the configurations in which a client certificate is required and optional.
-    fn new(required: ServerConfig, optional: ServerConfig) -> Acceptors {
-        Acceptors {
-            required_http2: http2_acceptor(required.clone()),
-            optional_http2: http2_acceptor(optional.clone()),
-            required: Arc::new(required).into(),
-            optional: Arc::new(optional).into(),
+    fn get(&self, options: AcceptOptions) -> TlsAcceptor {
+        let config = if options.optional_certificate { &self.optional } else { &self.required };
+        // Clones share the certificates and the session cache.
+        let mut config = config.clone();
+        if options.http2 {
+            config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         }
+        Arc::new(config).into()
     }
-
-    fn get(&self, options: AcceptOptions) -> &TlsAcceptor {
-        match options {
-            AcceptOptions { optional_certificate: false, http2: false } => &self.required,
-            AcceptOptions { optional_certificate: false, http2: true } => &self.required_http2,
-            AcceptOptions { optional_certificate: true, http2: false } => &self.optional,
-            AcceptOptions { optional_certificate: true, http2: true } => &self.optional_http2,
-        }
-    }
-}
-
-fn http2_acceptor(mut config: ServerConfig) -> TlsAcceptor {
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Arc::new(config).into()
 }
 
 struct Inner {
@@ -206,7 +191,7 @@ impl Tls {
     /// certificate passes, because it can be replaced while the server is running.
     ///
     /// # Errors
-    /// Returns an error if other servers would reject the certificate.
+    /// Returns an error if it is for another server or from another CA. Other problems are logged.
     pub fn check_server(&self, server: impl std::fmt::Display) -> Result<(), TlsError> {
         let Files { authority, certificate, .. } = &self.inner.files;
         let config = self.config();
@@ -215,12 +200,15 @@ impl Tls {
             return Err(unusable_file(certificate, wrong_server_message(&config.chain[0], &name)));
         }
 
-        let names = BTreeSet::from([name]);
+        let names = BTreeSet::from([name, ANY_SERVER.to_owned()]);
         let problems =
             config.verifier.find_problems(&config.chain, &names, authority, UnixTime::now());
         let wrong_authority = wrong_authority_message(authority);
         if problems.contains(&wrong_authority) {
             return Err(unusable_file(certificate, wrong_authority));
+        }
+        for problem in problems {
+            tracing::warn!("servers or clients will reject {}: {problem}", certificate.display());
         }
         Ok(())
     }
@@ -389,22 +377,9 @@ fn checksums(files: &Files) -> [Option<u32>; 3] {
 }
 
 /// Reads a PEM file with `parse`, and adds the path to its error.
-fn read_pem<T>(
-    path: &Path,
-    parse: impl FnOnce(&Path) -> Result<T, rustls::pki_types::pem::Error>,
-) -> Result<T, TlsError> {
-    parse(path)
-        .map_err(|error| TlsError::Unreadable { path: path.to_owned(), why: error.to_string() })
-}
-
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let certificates: Vec<_> =
-        read_pem(path, |path| CertificateDer::pem_file_iter(path)?.collect())?;
-    if certificates.is_empty() {
-        let reason = "the file contains no certificate".to_owned();
-        return Err(TlsError::Unreadable { path: path.to_owned(), why: reason });
-    }
-    Ok(certificates)
+fn read_pem<T>(path: &Path, parse: fn(String) -> io::Result<T>) -> Result<T, TlsError> {
+    let result = read_text(path).and_then(parse);
+    result.map_err(|error| TlsError::Unreadable { path: path.to_owned(), why: error.to_string() })
 }
 
 fn unusable_file(path: &Path, reason: impl std::fmt::Display) -> TlsError {
@@ -422,7 +397,7 @@ fn certificate_error(files: &Files, error: &rustls::Error) -> TlsError {
 
 /// Reads the files and builds the configuration for both ends of a connection.
 fn configure(files: &Files) -> Result<Config, TlsError> {
-    let authorities = certificates(&files.authority)?;
+    let authorities = read_pem(&files.authority, parse_certificates)?;
     let verifier =
         Verifier::new(&authorities).map_err(|error| unusable_file(&files.authority, error))?;
     let client_builder = ClientConfig::builder_with_provider(provider())
@@ -445,11 +420,13 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
         });
     }
 
-    let chain = certificates(&files.certificate)?;
+    let chain = read_pem(&files.certificate, parse_certificates)?;
     let expiry = expiry_times(&chain, &authorities)
         .map_err(|error| unusable_file(&files.certificate, error))?;
-    let key: PrivateKeyDer<'static> =
-        read_pem(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
+    let key = read_pem(&files.key, |text| {
+        PrivateKeyDer::from_pem_slice(text.as_bytes())
+            .map_err(|_| io::Error::other("expected a key in PEM format, without a passphrase"))
+    })?;
 
     // Present the same certificate as a client and as a server.
     let client_config = client_builder
@@ -462,7 +439,7 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
         };
         let required = config(&verifier.client_verifier)?;
         let optional = config(&verifier.optional_client_verifier)?;
-        Ok(Acceptors::new(required, optional))
+        Ok(Acceptors { required, optional })
     };
     Ok(Config {
         connector: Arc::new(client_config).into(),

@@ -3,6 +3,7 @@
 //! `rcgen`, which creates the certificates, reads only PKCS#8 with the `ring` backend. So `rustls`
 //! loads the key, and [`Key`] implements the traits through which `rcgen` signs with it.
 
+use crate::tls::pem::read_text;
 use rcgen::{PublicKeyData, SignatureAlgorithm, SigningKey};
 use rustls::SignatureScheme;
 use rustls::pki_types::PrivateKeyDer;
@@ -38,9 +39,7 @@ impl Key {
     }
 
     pub(crate) fn read(path: &Path) -> io::Result<Key> {
-        // Editors and `openssl pkcs12` put text in any encoding around the key.
-        let read = || Key::parse(String::from_utf8_lossy(&std::fs::read(path)?).into_owned());
-        read().map_err(|error| {
+        read_text(path).and_then(Key::parse).map_err(|error| {
             io::Error::new(error.kind(), format!("cannot read {}: {error}", path.display()))
         })
     }

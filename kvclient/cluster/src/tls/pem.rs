@@ -8,16 +8,26 @@ use rustls::pki_types::pem::PemObject;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+const END: &str = "-----END CERTIFICATE-----";
+
+/// Editors and `openssl pkcs12` put byte order marks, and text in any encoding, around the blocks.
+pub(crate) fn read_text(file: &Path) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&std::fs::read(file)?).replace('\u{feff}', ""))
+}
+
+/// Returns the certificates in a text. There is at least one.
+pub(crate) fn parse_certificates(text: String) -> io::Result<Vec<CertificateDer<'static>>> {
+    match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
+        Ok(all) if all.is_empty() => Err(io::Error::other("the file contains no certificate")),
+        result => result.map_err(io::Error::other),
+    }
+}
+
 /// Returns the certificates in a file. There is at least one.
 pub(crate) fn read_certificates(file: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
-    let cause = match CertificateDer::pem_file_iter(file)
-        .and_then(Iterator::collect::<Result<Vec<_>, _>>)
-    {
-        Ok(certificates) if !certificates.is_empty() => return Ok(certificates),
-        Ok(_) => "the file contains no certificate".to_owned(),
-        Err(error) => error.to_string(),
-    };
-    Err(io::Error::other(format!("cannot read {}: {cause}", file.display())))
+    let result = read_text(file).and_then(parse_certificates);
+    result.map_err(|error| io::Error::other(format!("cannot read {}: {error}", file.display())))
 }
 
 pub(crate) fn to_pem<'a>(certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>) -> String {
@@ -25,7 +35,7 @@ pub(crate) fn to_pem<'a>(certificates: impl IntoIterator<Item = &'a CertificateD
         // PEM has lines of 64 characters, which encode 48 bytes.
         let lines: String =
             certificate.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
-        format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
+        format!("{BEGIN}\n{lines}{END}\n")
     };
     certificates.into_iter().map(to_block).collect()
 }
@@ -50,6 +60,23 @@ impl Replacement {
             Ok(Replacement { file, path: path.to_owned() })
         });
         result.map_err(|error| write_error(path, &error))
+    }
+
+    /// Replaces only the first certificate. The file may also hold its key or its issuers.
+    pub(crate) fn prepare_certificate(path: &Path, certificate: &str) -> io::Result<Replacement> {
+        let old_text = read_text(path)?;
+        let (before, rest) = old_text.split_once(BEGIN).unwrap_or_default();
+        let (_, after) = rest.split_once(END).unwrap_or_default();
+        let new = Replacement::prepare(path, &[before, certificate, after.trim_start()].concat())?;
+
+        // A file with a key starts out private. Let its readers back in, as far as this user can.
+        #[cfg(unix)]
+        if let Ok(old) = path.metadata() {
+            use std::os::unix::fs::{MetadataExt, fchown};
+            let _ = fchown(new.file.file(), Some(old.uid()), Some(old.gid()))
+                .and_then(|()| new.file.file().set_permissions(old.permissions()));
+        }
+        Ok(new)
     }
 
     /// Replaces the file atomically and durably.

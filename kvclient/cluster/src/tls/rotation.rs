@@ -78,10 +78,12 @@ impl RotationStatus {
             return true;
         }
 
-        // With the new CA's key in the same directory, a server replaces the certificate.
+        // With the new CA's key in the same directory, a server replaces a default certificate.
+        let is_default =
+            DEFAULT_CLIENTS.iter().any(|name| files.certificate.ends_with(format!("{name}.pem")));
         let authority =
             Authority::open(&files.authority, &files.authority.with_file_name("ca-key.pem"));
-        if authority.is_ok_and(|authority| authority.is_own_certificate(&new_authority)) {
+        if is_default && authority.is_ok_and(|ca| ca.is_own_certificate(&new_authority)) {
             return false;
         }
 
@@ -126,7 +128,7 @@ impl IssuerFiles {
         let is_own = is_valid_for(&current, &server_name(server))
             && has_key(&current, &Key::read(key)?)
             && trusted.iter().any(|issuer| is_issued_by(&current, issuer));
-        // One file can also hold the key or the trusted CAs, which a new certificate would erase.
+        // A file that also holds the key or the trusted CAs is left to the operator.
         let has_other_use =
             trusted.contains(&current) || PrivateKeyDer::from_pem_file(certificate).is_ok();
         if !is_own || has_other_use {
@@ -143,9 +145,13 @@ impl IssuerFiles {
         if !self.authority()?.is_generated() {
             return Err(io::Error::other("raftlab did not generate its CA"));
         }
+        let Files { authority, certificate, key } = &self.files;
+        if [certificate, key, &self.authority_key].contains(&authority) {
+            return Err(io::Error::other("its CA's certificate needs a file of its own"));
+        }
 
         // Prepare an empty replacement for each file, and discard it.
-        for path in [&self.files.authority, &self.files.certificate, &self.authority_key] {
+        for path in [authority, certificate, &self.authority_key] {
             Replacement::prepare(path, "")?;
         }
         Ok(())

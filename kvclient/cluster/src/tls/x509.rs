@@ -23,7 +23,7 @@ pub struct Expiry {
 pub(crate) fn expiry_times(
     chain: &[CertificateDer<'_>],
     authorities: &[CertificateDer<'_>],
-) -> Result<Expiry, x509_parser::error::X509Error> {
+) -> io::Result<Expiry> {
     let chain = parse_all(chain)?;
     let authorities = parse_all(authorities)?;
     let chain_expiry = chain.iter().map(expiry_time).min().unwrap_or(UNIX_EPOCH);
@@ -72,6 +72,15 @@ pub(crate) fn is_issued_by(
     certificate.verify_signature(Some(authority.public_key())).is_ok()
 }
 
+/// Whether a chain names none of `trusted` as an issuer. A rotated CA keeps its name.
+pub(crate) fn names_other_issuer(
+    chain: &[CertificateDer<'_>],
+    trusted: &[CertificateDer<'_>],
+) -> bool {
+    let (Ok(chain), Ok(trusted)) = (parse_all(chain), parse_all(trusted)) else { return false };
+    !chain.iter().any(|link| trusted.iter().any(|ca| ca.subject() == link.issuer()))
+}
+
 /// Returns the common name of a certificate's subject; empty if it has none.
 pub(crate) fn common_name(certificate: &CertificateDer<'_>) -> String {
     let Ok(certificate) = parse(certificate) else { return String::new() };
@@ -102,18 +111,11 @@ fn host_to_string(name: &GeneralName<'_>) -> Option<String> {
     }
 }
 
-fn parse_all<'a>(
-    certificates: &'a [CertificateDer<'_>],
-) -> Result<Vec<X509Certificate<'a>>, x509_parser::error::X509Error> {
-    let mut all = Vec::new();
-    for certificate in certificates {
-        let (_, parsed) = X509Certificate::from_der(certificate)?;
-        all.push(parsed);
-    }
-    Ok(all)
+fn parse_all<'a>(certificates: &'a [CertificateDer<'_>]) -> io::Result<Vec<X509Certificate<'a>>> {
+    certificates.iter().map(parse).collect()
 }
 
-fn expiry_time(certificate: &X509Certificate<'_>) -> SystemTime {
+pub(crate) fn expiry_time(certificate: &X509Certificate<'_>) -> SystemTime {
     let seconds = certificate.validity().not_after.timestamp();
     UNIX_EPOCH + Duration::from_secs(seconds.try_into().unwrap_or(0))
 }

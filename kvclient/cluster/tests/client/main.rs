@@ -1,5 +1,6 @@
-//! Tests for certificates and for the import and export formats.
+//! Tests for certificates, unreachable servers, and the import and export formats.
 
 mod rotation;
 mod tls;
 mod transfer;
+mod unreachable;

@@ -3,7 +3,7 @@
 
 use crate::tls::{handshake, holder, load_tls};
 use kv_cluster::certificates::{current_year, keep_current, make, renew, renew_authority, year_of};
-use kv_cluster::tls::rotation::{IssuerFiles, Step};
+use kv_cluster::tls::rotation::{IssuerFiles, RotationStatus, Step};
 use kv_cluster::tls::{ANY_SERVER, Authority, RELOAD_TIME, Trust};
 use std::fs;
 use std::path::Path;
@@ -119,6 +119,38 @@ async fn servers_that_are_one_step_apart_accept_each_other() {
         assert_eq!(unchanged_client.is_some(), step == Step::TrustsBoth, "{step:?}");
         advance(&lagging_folder, "s2", &new_authority, step);
     }
+}
+
+#[test]
+fn a_lockout_is_predicted_for_each_client() -> std::io::Result<()> {
+    for client in ["kv", "root", "s1", "ann"] {
+        let folder = create_tls_folder("s1", None);
+        make(folder.path(), &[holder("root", false), holder("ann", false)], current_year())?;
+        let new = Authority::generate(current_year())?;
+        advance(&folder, "s1", &new, Step::TrustsBoth);
+        let status = RotationStatus { certificate: new.certificate_pem(), ..Default::default() };
+        let predicted = status.would_lock_out(load_tls(folder.path(), client).files());
+        advance(&folder, "s1", &new, Step::Finished);
+        assert_eq!(predicted, !load_tls(folder.path(), client).is_valid(), "{client}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_rotation_erases_no_key_that_shares_a_file() -> std::io::Result<()> {
+    let folder = create_tls_folder("s1", None);
+    let append = |to: &Path, from: &Path| fs::write(to, [fs::read(to)?, fs::read(from)?].concat());
+    let mut files = load_tls(folder.path(), "s1").files().clone();
+    append(&files.certificate, &files.key)?;
+    files.key = files.certificate.clone();
+    let mut issuer = IssuerFiles { files, authority_key: folder.path().join("ca-key.pem") };
+    issuer.advance(&Authority::generate(current_year())?, Step::Finished)?;
+    assert!(kv_cluster::Tls::open(issuer.files.clone()).is_ok_and(|tls| tls.is_valid()));
+
+    append(&issuer.files.authority, &issuer.authority_key)?;
+    issuer.authority_key = issuer.files.authority.clone();
+    assert!(issuer.check_replaceable().is_err());
+    Ok(())
 }
 
 #[tokio::test]

@@ -203,6 +203,47 @@ async fn renewal_keeps_key_and_names() {
     assert_eq!(read_client_cert(), before);
 }
 
+#[test]
+fn renewal_keeps_the_rest_of_a_file() -> std::io::Result<()> {
+    for appended in ["s1-key.pem", "ca.pem"] {
+        let folder = tempfile::tempdir()?;
+        let path = folder.path();
+        let read = |name| std::fs::read_to_string(path.join(name));
+        make(path, &[holder("s1", true)], 2020)?;
+        let old = read("s1.pem")? + &read(appended)?;
+        std::fs::write(path.join("s1.pem"), &old)?;
+        let permissions = path.join("s1.pem").metadata()?.permissions();
+
+        renew(path, &holders(path)?, 2026)?;
+        assert!(read("s1.pem")? != old && read("s1.pem")?.ends_with(&read(appended)?));
+        assert_eq!(path.join("s1.pem").metadata()?.permissions(), permissions);
+        load_tls(path, "s1");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_copy_of_an_authority_is_not_renewed() -> std::io::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let path = folder.path();
+    make(path, &[holder("s1", true)], 2026)?;
+    std::fs::copy(path.join("ca.pem"), path.join("old.pem"))?;
+    std::fs::copy(path.join("ca-key.pem"), path.join("old-key.pem"))?;
+    assert_eq!(holders(path)?, [holder("s1", true)]);
+    Ok(())
+}
+
+#[test]
+fn files_may_start_with_a_byte_order_mark() -> std::io::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let server = [holder("s1", true)];
+    for file in make(folder.path(), &server, 2026)? {
+        std::fs::write(&file, format!("\u{feff}{}", std::fs::read_to_string(&file)?))?;
+    }
+    load_tls(folder.path(), "s1");
+    renew(folder.path(), &server, 2026).map(drop)
+}
+
 #[tokio::test]
 async fn plain_http_clients_get_an_explanation() {
     let folder = tempfile::tempdir().expect("a temporary directory");
@@ -293,8 +334,9 @@ fn existing_authority_is_reused_and_no_file_overwritten() {
             .len(),
         2
     );
-    let second_attempt =
-        make(folder.path(), &[holder("s2", true)], 2026).expect_err("the files already exist");
+    let second_attempt = make(folder.path(), &[holder("s3", true), holder("s2", true)], 2026)
+        .expect_err("the files already exist");
+    make(folder.path(), &[holder("s3", true)], 2026).expect("the failure has left no files");
     assert!(second_attempt.to_string().contains("s2-key.pem"), "{second_attempt}");
     load_tls(folder.path(), "s1");
     let missing_path = folder.path().join("nobody.pem");

@@ -8,15 +8,28 @@ use scenario::Scenario;
 use std::time::Duration;
 use tokio::time::sleep;
 
-pub(super) const CASES: &[Scenario] = &[case!(1, a_slow_grant_does_not_lose_its_lease)];
+pub(super) const CASES: &[Scenario] =
+    &[case!(1, a_slow_grant_does_not_lose_its_lease), case!(3, a_grant_avoids_a_server_that_hangs)];
+
+async fn a_grant_avoids_a_server_that_hangs(servers: &Servers) {
+    servers.start().await;
+    servers.world.sim.pause(Server(1));
+    sleep(Duration::from_secs(3)).await;
+    for ttl_seconds in [1, 10] {
+        let client = StoreClient::new(servers.addresses(), servers.options());
+        let work = with_lease(&client, "the lease", ttl_seconds, async |_| Ok(()));
+        work.await.expect("two servers are a majority");
+    }
+    servers.world.sim.resume(Server(1));
+}
 
 async fn a_slow_grant_does_not_lose_its_lease(servers: &Servers) {
     servers.start().await;
     let client = StoreClient::new(servers.addresses(), servers.options());
     client.grant(60).await.expect("the cluster is ready");
 
-    // Each grant takes more than a third of its TTL, but less than half.
-    for (ttl_seconds, delay_ms) in [(1, 400), (3, 1_200)] {
+    // Each grant takes more than a third of its TTL.
+    for (ttl_seconds, delay_ms) in [(1, 400), (3, 1_200), (2, 1_500), (1, 3_000)] {
         servers.world.sim.pause(Server(1));
         let resume = async {
             sleep(Duration::from_millis(delay_ms)).await;
