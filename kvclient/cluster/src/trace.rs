@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, client_hello};
 use crate::handshake::{self, ANONYMOUS_CLIENT, ClientExtension, Purpose};
 use crate::rotation::STATUS_TIMEOUT;
 use crate::single_write::{MAGIC, Reservation};
-use crate::store_client::Failure;
+use crate::store_client::{Failure, RETRY_DELAY};
 use kvclient::{KvError, Patience};
 use labrpc::real::RealHost;
 use labrpc::schema::{Durability, Header, Node, Record, RunId, SCHEMA};
@@ -25,9 +25,6 @@ use std::time::Duration;
 
 /// The bytes that a client appends to its handshake message to say that it writes a trace.
 pub const REQUEST: &[u8] = b"\xfftraced";
-
-/// Delay between retry rounds.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The cluster's part of a trace header, as a server sends it. The order of the fields must not
 /// change.

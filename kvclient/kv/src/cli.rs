@@ -315,12 +315,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     requester.trace = trace;
 
     let is_status_command = matches!(command, Command::Status { .. });
-    let result = match command {
-        Command::Cluster(command) => run_cluster_command(&requester, command, timeout).await,
-        command => run_store_command(&requester, command, consistency, timeout).await,
-    };
-
-    match result {
+    match run_command(&requester, command, consistency, timeout).await {
         Err(Failure::Cluster(reason)) if !is_status_command => {
             // Look for a better explanation. In particular, the protocol for plain writes cannot
             // report that a login is required.
@@ -394,8 +389,8 @@ async fn run_cluster_command(
     }
 }
 
-/// Runs a command that needs a connection, and is not a subcommand of `kv cluster`.
-async fn run_store_command(
+/// Runs a command that needs a connection.
+async fn run_command(
     requester: &Requester,
     command: Command,
     consistency: Consistency,
@@ -423,11 +418,15 @@ async fn run_store_command(
             let request = LockRequest { name: &name, seconds: ttl, timeout };
             lock::lock(requester, request, &command).await.map(exit_if_failed)
         }
-        Command::Service(command) => service::main(requester, command).await.map(exit_if_failed),
+        Command::Service(command) => {
+            service::main(requester, command, consistency).await.map(exit_if_failed)
+        }
         Command::Elect { name, value: Some(value), ttl } => {
             lock::elect(requester, LockRequest { name: &name, seconds: ttl, timeout }, &value).await
         }
-        Command::Elect { name, value: None, .. } => lock::leader(requester, &name).await,
+        Command::Elect { name, value: None, .. } => {
+            lock::leader(requester, &name, consistency).await
+        }
         Command::Compact { revision } => store::compact(requester, revision).await,
         Command::Delete { selection } if selection.prefix => {
             store::delete_all(requester, &selection).await
@@ -447,10 +446,8 @@ async fn run_store_command(
         Command::Auth(command) => users::auth(requester, command).await,
         Command::Snapshot => status::snapshot(requester).await,
         Command::Load(load) => load::main(requester, &load).await,
-        Command::Cluster(_)
-        | Command::Tls(_)
-        | Command::Completion { .. }
-        | Command::Man { .. } => {
+        Command::Cluster(command) => run_cluster_command(requester, command, timeout).await,
+        Command::Tls(_) | Command::Completion { .. } | Command::Man { .. } => {
             unreachable!("`run` handles these commands")
         }
     }

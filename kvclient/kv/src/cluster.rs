@@ -5,12 +5,13 @@ use crate::requester::Requester;
 use crate::rotation;
 use crate::show::{escape_line, print, print_json, table};
 use kv_cluster::protocol::{Member, NodeError, NodeStatus};
-use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
+use kv_cluster::{Cluster, NodeClient, StoreClient, describe_rpc_error};
 use labrpc::context;
 use raftlab_types::{Role, Server};
 use std::cell::Cell;
-use std::io::IsTerminal;
+use std::io::{ErrorKind, IsTerminal};
 use std::time::Duration;
+use tarpc::ServerError;
 use tarpc::client::RpcError;
 use tokio::time::Instant;
 
@@ -203,17 +204,27 @@ pub(crate) async fn request_stop_permit(
     max_wait: Duration,
 ) -> Result<StopPermit, Failure> {
     let deadline = Instant::now() + max_wait;
+    let may_stop = async |node: &NodeClient| node.may_stop(context(), server).await;
     loop {
-        let result =
-            requester.cluster.request(async |node| node.may_stop(context(), server).await).await;
-        let reason = match result {
+        let reason = match requester.cluster.request(&may_stop).await {
             Ok(Ok(reason)) => reason,
             Ok(Err(error @ (NodeError::Invalid(_) | NodeError::Auth(_)))) => {
                 return Err(Failure::Usage(error.to_string()));
             }
             // Either there is no leader yet, or the leader runs an earlier version that lacks this
-            // call.
-            _ => reason_not_to_stop(&leader_status(requester).await?, server)?,
+            // call. Its status does not show other permits, so use that only in the second case.
+            _ => {
+                let status = leader_status(requester).await?;
+                let addresses = requester.cluster.members().await;
+                let mut addresses =
+                    addresses.map_err(|error| Failure::Cluster(error.to_string()))?;
+                let address = Vec::from_iter(addresses.remove(&status.server));
+                let leader = StoreClient::new(address, requester.options.clone());
+                match leader.ask_if_supported(&may_stop).await? {
+                    Some(reason) => reason,
+                    None => reason_not_to_stop(&status, server)?,
+                }
+            }
         };
         let Some(reason) = reason else { return Ok(StopPermit::Granted) };
         if Instant::now() >= deadline {
@@ -291,10 +302,11 @@ pub(crate) async fn leader_status(requester: &Requester) -> Result<NodeStatus, F
             match node.status(context()).await {
                 Ok(status) if status.role == Role::Leader => Ok(Ok(status)),
                 Ok(_) => Ok(Err(NodeError::NoLeader)),
-                Err(error) => Ok(Err(NodeError::Invalid(format!(
-                    "the leader is not responding: {}",
-                    describe_rpc_error(&error)
-                )))),
+                // This error is retried, because the others may be about to elect a new leader.
+                Err(error) => Err(RpcError::Server(ServerError::new(
+                    ErrorKind::Other,
+                    format!("the leader is not responding: {}", describe_rpc_error(&error)),
+                ))),
             }
         })
         .await

@@ -144,7 +144,9 @@ fn wait_for_guard(mut guard: Child, grace: Duration) -> i32 {
     }
 
     eprintln!("the guard process was killed; terminating the command");
-    Children::default().terminate(grace);
+    // A closed channel means that the lock is lost.
+    let (_, closed) = channel();
+    supervise(&mut Children::default(), &closed, grace);
     match status.and_then(|status| status.signal()) {
         Some(signal) => SIGNAL_EXIT_CODE + signal,
         None => UNKNOWN_EXIT_CODE,
@@ -292,7 +294,9 @@ fn supervise(
             match kill_at {
                 Some(earlier) => kill_at = Some(earlier.min(deadline)),
                 None => {
-                    terminate_all();
+                    let _ = signal_all(Signal::SIGTERM);
+                    // A stopped process does not handle SIGTERM until it is resumed.
+                    let _ = signal_all(Signal::SIGCONT);
                     kill_at = Some(deadline);
                 }
             }
@@ -332,21 +336,10 @@ impl Children {
         }
     }
 
-    /// Terminates all processes, and kills those that are still running after `grace`.
-    fn terminate(&mut self, grace: Duration) {
-        let kill_at = Instant::now() + grace;
-        terminate_all();
-        while self.reap() && Instant::now() < kill_at {
-            sleep(POLL_INTERVAL);
-        }
-        self.kill();
-    }
-
     /// Kills processes until none is left, or none of those left may be signalled.
     fn kill(&mut self) {
         while self.reap() {
-            let Delivery { signaled, refused } = signal_all(Signal::SIGKILL);
-            if signaled == 0 && !refused.is_empty() {
+            if let Err(refused) = signal_all(Signal::SIGKILL) {
                 let pids: Vec<String> = refused.iter().map(ToString::to_string).collect();
                 eprintln!(
                     "cannot terminate processes owned by another user; they are still running: {}",
@@ -359,34 +352,19 @@ impl Children {
     }
 }
 
-/// Sends SIGTERM to every descendant.
-fn terminate_all() {
-    signal_all(Signal::SIGTERM);
-    // A stopped process does not handle SIGTERM until it is resumed.
-    signal_all(Signal::SIGCONT);
-}
-
-/// The result of sending a signal to several processes.
-struct Delivery {
-    /// How many received it.
-    signaled: usize,
-    /// The processes for which permission was denied.
-    refused: Vec<Pid>,
-}
-
-/// Sends a signal to every descendant.
-fn signal_all(signal: Signal) -> Delivery {
-    let mut signaled = 0;
+/// Sends a signal to every descendant. Fails with their IDs if permission is denied for all.
+fn signal_all(signal: Signal) -> Result<(), Vec<Pid>> {
+    let mut is_delivered = false;
     let mut refused = Vec::new();
     for pid in descendants(Pid::this()) {
         match kill(pid, signal) {
-            Ok(()) => signaled += 1,
+            Ok(()) => is_delivered = true,
             Err(Errno::EPERM) => refused.push(pid),
             // The process has just exited.
             Err(_) => {}
         }
     }
-    Delivery { signaled, refused }
+    if is_delivered || refused.is_empty() { Ok(()) } else { Err(refused) }
 }
 
 /// Returns all descendants of a process.

@@ -217,6 +217,7 @@ pub(crate) async fn append(requester: &Requester, key: Bytes, value: Value) -> R
 }
 
 pub(crate) async fn delete(requester: &Requester, key: Bytes) -> Result<(), Failure> {
+    check_size(&key, &[])?;
     let Ok(text) = std::str::from_utf8(&key) else {
         requester.require_store().await?;
         let delete = Delete { keys: Keys::One(key), previous: false };

@@ -52,7 +52,7 @@ pub(crate) struct Load {
     /// Number of client threads. One is enough for most clusters.
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
     threads: usize,
-    /// Use the HTTP API, with one connection per client.
+    /// Use the HTTP API, with one connection per client. It supports neither TLS nor logins.
     #[arg(long)]
     http: bool,
     /// Write a history of all operations to a file. To check it, run
@@ -104,7 +104,8 @@ impl Load {
         if files.into_iter().flatten().any(|path| is_stdout(path)) {
             eprintln!("{line}");
         } else {
-            println!("{line}");
+            // The test and its files do not depend on these messages.
+            let _ = writeln!(std::io::stdout(), "{line}");
         }
     }
 }
@@ -122,6 +123,12 @@ pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failu
         return Err(Failure::Usage(reason.to_owned()));
     }
 
+    // Fail before the test if its results cannot be saved. Only an existing path can be a pipe,
+    // which must not be opened twice.
+    for path in [&load.json, &load.svg].into_iter().flatten().filter(|path| !path.exists()) {
+        Output::create(path)?;
+    }
+
     let report = if load.http {
         let servers = http_addresses(requester).await?;
         run(load, &Http { servers, timeout: requester.timeout }, &plan)?
@@ -137,6 +144,10 @@ pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failu
 
     write_report(load, &report)?;
     if report.operations == 0 {
+        if load.http && requester.options.credentials.is_some() {
+            let reason = "no operation succeeded. --http does not log in; omit it to do so";
+            return Err(Failure::Cluster(reason.to_owned()));
+        }
         return Err(Failure::Cluster("no operation succeeded".to_owned()));
     }
     Ok(())

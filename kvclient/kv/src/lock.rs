@@ -21,13 +21,8 @@ pub(crate) async fn lock(
         if command.is_empty() {
             print(&format!("{}\n", String::from_utf8_lossy(&position.key)))?;
         }
-        leased_command::run(
-            lease,
-            &stop,
-            command,
-            &[("KV_LOCK_REVISION", position.created.to_string())],
-        )
-        .await
+        let environment = [("KV_LOCK_REVISION", position.created.to_string())];
+        leased_command::run(lease, &stop, command, &environment).await
     })
     .await
 }
@@ -54,7 +49,11 @@ pub(crate) async fn elect(
 }
 
 /// Prints the current leader.
-pub(crate) async fn leader(requester: &Requester, name: &str) -> Result<(), Failure> {
+pub(crate) async fn leader(
+    requester: &Requester,
+    name: &str,
+    consistency: Consistency,
+) -> Result<(), Failure> {
     // Each candidate has a key. The one that was created first belongs to the leader.
     let is_descending = false;
     let read_first = Read {
@@ -62,9 +61,9 @@ pub(crate) async fn leader(requester: &Requester, name: &str) -> Result<(), Fail
         limit: Some(1),
         ..Read::of(Keys::with_prefix(format!("{name}/").as_bytes()))
     };
-    let answer = requester.find(&read_first, Consistency::Strong).await?;
+    let answer = requester.find(&read_first, consistency).await?;
     let Done::Read(result) = answer.done else { unreachable!("a read returns pairs") };
     let leader =
         result.pairs.first().ok_or_else(|| Failure::No(format!("no leader for {name:?}")))?;
-    print_value(String::from_utf8_lossy(&leader.value).as_bytes())
+    print_value(&leader.value)
 }

@@ -34,10 +34,7 @@ impl Output {
             let out = BufWriter::new(Box::new(io::stdout()) as Box<dyn Write>);
             return Ok(Output { name: "standard output".to_owned(), out, replacement: None });
         }
-        let name = path.display().to_string();
-        let Destination { writer, replacement } =
-            open(path).map_err(|error| write_error(&name, &error))?;
-        Ok(Output { name, out: BufWriter::new(writer), replacement })
+        open(path).map_err(|error| write_error(&path.display().to_string(), &error))
     }
 
     /// Returns whether writing can start over from the beginning.
@@ -57,8 +54,7 @@ impl Output {
         flushed.map_err(|error| write_error(&name, &error))?;
 
         if let Some(replacement) = replacement {
-            replacement.file().sync_all().map_err(|error| write_error(&name, &error))?;
-            replacement.commit().map_err(|error| write_error(&name, &error))?;
+            replacement.commit_durably().map_err(|error| write_error(&name, &error))?;
         }
         Ok(())
     }
@@ -78,33 +74,32 @@ fn write_error(name: &str, error: &io::Error) -> Failure {
     Failure::Usage(format!("cannot write {name}: {error}"))
 }
 
-struct Destination {
-    writer: Box<dyn Write>,
-    /// The file that `writer` writes to, if it will replace a regular file or create one.
-    replacement: Option<Replacement>,
-}
-
-fn open(path: &Path) -> io::Result<Destination> {
+fn open(path: &Path) -> io::Result<Output> {
+    let name = path.display().to_string();
     // Follow a symbolic link and replace its target.
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let is_special = fs::symlink_metadata(&target).is_ok_and(|metadata| !metadata.is_file());
     if is_special {
         let file = private::options().write(true).create(true).truncate(false).open(&target)?;
-        return Ok(Destination { writer: Box::new(file), replacement: None });
+        return Ok(Output { name, out: BufWriter::new(Box::new(file)), replacement: None });
     }
 
-    let replacement = Replacement::create(&target, Options { is_private: true, is_shared: false })?;
-    let file = replacement.file();
+    // A scheduled backup may start while the previous one is still running.
+    let replacement = Replacement::create(&target, Options { is_private: true, is_shared: true })?;
+    let file = replacement.file().try_clone()?;
     #[cfg(unix)]
     if let Ok(old_metadata) = fs::metadata(&target) {
-        use std::os::unix::fs::PermissionsExt;
+        use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
         const READABLE_BY_OTHERS: u32 = 0o004;
 
         // Keep the old file's mode, unless everybody can read it: that was most likely the default,
         // whereas any other mode was chosen.
         if old_metadata.permissions().mode() & READABLE_BY_OTHERS == 0 {
+            // The mode was chosen for this group and owner. Only root can set the owner.
+            let _ = fchown(&file, None, Some(old_metadata.gid()));
+            let _ = fchown(&file, Some(old_metadata.uid()), None);
             file.set_permissions(old_metadata.permissions())?;
         }
     }
-    Ok(Destination { writer: Box::new(file.try_clone()?), replacement: Some(replacement) })
+    Ok(Output { name, out: BufWriter::new(Box::new(file)), replacement: Some(replacement) })
 }

@@ -109,6 +109,7 @@ pub(crate) struct Pages<'a> {
     requester: &'a Requester,
     prefix: &'a Bytes,
     consistency: Consistency,
+    revision: Option<Revision>,
     next: NextRequest,
 }
 
@@ -117,11 +118,6 @@ enum NextRequest {
     /// The pairs after this key.
     Pairs {
         after: Option<Bytes>,
-    },
-    /// The pairs after this key at an earlier revision.
-    PairsAt {
-        after: Option<Bytes>,
-        revision: Revision,
     },
     /// The next page of text pairs from older servers, which can list only text. `count` is the
     /// number of keys so far.
@@ -139,11 +135,7 @@ impl<'a> Pages<'a> {
         requester: &'a Requester,
         Selection { prefix, consistency, revision }: Selection<'a>,
     ) -> Pages<'a> {
-        let next = match revision {
-            Some(revision) => NextRequest::PairsAt { after: None, revision },
-            None => NextRequest::Pairs { after: None },
-        };
-        Pages { requester, prefix, consistency, next }
+        Pages { requester, prefix, consistency, revision, next: NextRequest::Pairs { after: None } }
     }
 
     /// Returns the next page, or `None` at the end.
@@ -153,9 +145,6 @@ impl<'a> Pages<'a> {
             let request = std::mem::replace(&mut self.next, NextRequest::End);
             let page = match request {
                 NextRequest::Pairs { after } => self.fetch_pairs(after).await?,
-                NextRequest::PairsAt { after, revision } => {
-                    Some(self.fetch_pairs_at(after, revision).await?)
-                }
                 NextRequest::TextPairs { after, count } => {
                     Some(self.fetch_text_pairs(count, after).await?)
                 }
@@ -175,9 +164,10 @@ impl<'a> Pages<'a> {
         let request = async |node: &NodeClient| {
             node.pairs(context(), prefix.clone(), after.clone(), PAGE_SIZE, consistency).await
         };
-        let page = match &after {
-            None => self.requester.ask_if_supported(request).await?,
-            Some(_) => Some(self.requester.ask(request).await?),
+        let page = match (self.revision, &after) {
+            (Some(revision), _) => Some(self.fetch_pairs_at(after.clone(), revision).await?),
+            (None, None) => self.requester.ask_if_supported(request).await?,
+            (None, Some(_)) => Some(self.requester.ask(request).await?),
         };
         self.next = match &page {
             None => NextRequest::TextPairs { after: None, count: 0 },
@@ -190,7 +180,7 @@ impl<'a> Pages<'a> {
     }
 
     async fn fetch_pairs_at(
-        &mut self,
+        &self,
         after: Option<Bytes>,
         revision: Revision,
     ) -> Result<Pairs, Failure> {
@@ -208,14 +198,7 @@ impl<'a> Pages<'a> {
                           Upgrade one of them";
             return Err(Failure::Cluster(reason.to_owned()));
         };
-
-        let page = page?;
-        if page.more
-            && let Some(last) = page.pairs.last()
-        {
-            self.next = NextRequest::PairsAt { after: Some(last.key.clone()), revision };
-        }
-        Ok(page)
+        Ok(page?)
     }
 
     async fn fetch_text_pairs(

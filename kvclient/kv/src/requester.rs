@@ -177,28 +177,19 @@ impl Requester {
         deadline: Instant,
         mut last_error: Option<String>,
     ) -> Result<KvClient, Failure> {
-        let timeouts = self.timeouts();
         loop {
-            let error = match timeout_at(deadline, self.cluster.client(timeouts)).await {
+            match timeout_at(deadline, self.cluster.client(self.timeouts())).await {
                 Ok(Ok(client)) => return Ok(client),
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => {
-                    let reason = last_error.unwrap_or_else(|| self.timeout_message());
-                    return Err(Failure::Cluster(reason));
-                }
-            };
-
-            // Give up if there is no time for another attempt. If this one used up the time, report
-            // the earlier error, which says more.
-            let now = Instant::now();
-            if now >= deadline {
-                return Err(Failure::Cluster(last_error.unwrap_or(error)));
-            }
-            if now + RETRY_DELAY >= deadline {
-                return Err(Failure::Cluster(error));
+                // If this attempt used up the time, report the earlier error, which says more.
+                Ok(Err(_)) if Instant::now() >= deadline && last_error.is_some() => {}
+                Ok(Err(error)) => last_error = Some(error.to_string()),
+                Err(_) => {}
             }
 
-            last_error = Some(error);
+            // Give up if there is no time for another attempt.
+            if Instant::now() + RETRY_DELAY >= deadline {
+                return Err(Failure::Cluster(last_error.unwrap_or_else(|| self.timeout_message())));
+            }
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }

@@ -7,10 +7,10 @@
 use crate::Failure;
 use crate::cluster::{POLL_INTERVAL, StopPermit, leader_status, request_stop_permit};
 use crate::requester::Requester;
-use crate::show::{escape_line, print};
+use crate::show::{escape_line, report};
 use anyhow::{anyhow, bail};
 use kv_cluster::protocol::{Member, NodeStatus};
-use kv_cluster::{Cluster, describe_rpc_error};
+use kv_cluster::{Cluster, Options, describe_rpc_error};
 use labrpc::context;
 use std::process::Command;
 use std::time::Duration;
@@ -45,13 +45,8 @@ pub(crate) async fn restart(
 
     // Connect to all members, because the given address may be that of the server being restarted.
     let addresses = members.iter().map(|member| member.address.clone()).collect();
-    let store = kv_cluster::StoreClient {
-        cluster: Cluster::new(addresses, requester.options.clone()),
-        options: requester.options.clone(),
-        timeout: requester.timeout,
-        notify: requester.notify,
-    };
-    let requester = &Requester { store, trace: None };
+    let options = Options { timeout: requester.timeout, ..requester.options.clone() };
+    let requester = &Requester::new(addresses, options);
 
     // The leader goes last, so that leadership is transferred only once.
     members.sort_by_key(|member| member.server == leader.server);
@@ -60,7 +55,7 @@ pub(crate) async fn restart(
         let result = restart.run(command, needs_downtime).await;
         let version =
             result.map_err(|error| restart_failure(error, member, &members[index + 1..]))?;
-        print(&format!(
+        report(&format!(
             "restarted {}, which runs version {}\n",
             member.server,
             escape_line(&version)
@@ -71,8 +66,7 @@ pub(crate) async fn restart(
 
 /// Explains why `member` was not restarted, and lists the members that come after it.
 fn restart_failure(error: Failure, member: &Member, remaining: &[Member]) -> Failure {
-    let (Failure::No(reason) | Failure::Usage(reason) | Failure::Cluster(reason)) = error;
-    let mut message = format!("cannot restart {}: {reason}.", member.server);
+    let mut message = format!("cannot restart {}: {error}.", member.server);
     if !remaining.is_empty() {
         let names: Vec<_> = remaining.iter().map(|member| member.server.to_string()).collect();
         message += &format!(" Not restarted: {}.", names.join(", "));

@@ -77,15 +77,8 @@ async fn repeat_until(
     let deadline = Instant::now() + requester.timeout + STEPS_TIMEOUT;
     loop {
         let status = send(requester, request).await?;
-        let mut finished = Vec::new();
-        let mut lagging = Vec::new();
-        for (server, step) in &status.steps {
-            if *step < target {
-                lagging.push(*server);
-            } else {
-                finished.push(*server);
-            }
-        }
+        let (finished, lagging): (Vec<Server>, Vec<Server>) =
+            status.steps.keys().partition(|server| status.steps[server] >= target);
         let has_majority = finished.len() > lagging.len();
         if has_majority && lagging.iter().all(|server| status.down.contains(server)) {
             return Ok(Progress { finished, lagging });

@@ -19,7 +19,7 @@ pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Fail
     if let Some(explicit_servers) = explicit_servers.or_else(|| env::var("KV_SERVERS").ok()) {
         return parse_addresses(&explicit_servers);
     }
-    let addresses = match dev_servers() {
+    let addresses = match servers_file().and_then(|file| fs::read_to_string(file).ok()) {
         Some(list) => parse_addresses(&list)?,
         None => DEFAULT_ADDRESSES.map(str::to_owned).to_vec(),
     };
@@ -65,10 +65,6 @@ fn servers_file() -> Option<PathBuf> {
         .ancestors()
         .map(|folder| folder.join(DEV_SERVERS_FILE))
         .find(|file| file.is_file())
-}
-
-fn dev_servers() -> Option<String> {
-    fs::read_to_string(servers_file()?).ok()
 }
 
 /// Returns the certificates of a server that runs here and manages them itself, if [`find`] would

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use kv_cluster::lease::with_lease;
 use kv_cluster::protocol::{Consistency, Events};
 use kv_cluster::services::{self, key, keys, parse_key, validate_name};
-use kv_store::{Done, Event, LeaseId, Pair, Read, Revision};
+use kv_store::{Done, Event, Keys, LeaseId, Pair, Read, Revision};
 use labrpc::context;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -73,15 +73,22 @@ fn not_registered_error(name: &str, address: &str) -> Failure {
     Failure::No(services::not_registered_message(name, address))
 }
 
-/// Returns the registered addresses of one service, or of all services, and the revision of the
-/// read.
+/// Returns the registered addresses among these keys, and the revision of the read.
 async fn read_registrations(
     requester: &Requester,
-    name: Option<&str>,
+    keys: Keys,
+    consistency: Consistency,
 ) -> Result<(Revision, Vec<Pair>), Failure> {
-    let answer = requester.find(&Read::of(keys(name)), Consistency::Strong).await?;
+    let answer = requester.find(&Read::of(keys), consistency).await?;
     let Done::Read(result) = answer.done else { unreachable!("a read returns pairs") };
     Ok((answer.revision, result.pairs))
+}
+
+/// Returns the lease of an address, if it is registered and can be read.
+async fn lease_of(requester: &Requester, name: &str, address: &str) -> Option<LeaseId> {
+    let key = Keys::One(key(name, address).as_str().into());
+    let (_, pairs) = read_registrations(requester, key, Consistency::Strong).await.ok()?;
+    Some(pairs.first()?.lease)
 }
 
 async fn register(
@@ -101,7 +108,7 @@ async fn renew(
     Addresses { name, addresses }: &Addresses,
 ) -> Result<(), Failure> {
     // Find the lease of each address.
-    let (_, pairs) = read_registrations(requester, Some(name)).await?;
+    let (_, pairs) = read_registrations(requester, keys(Some(name)), Consistency::Strong).await?;
     let mut leases = Vec::new();
     for address in addresses {
         let key = key(name, address);
@@ -129,17 +136,26 @@ async fn deregister(
     requester: &Requester,
     Addresses { name, addresses }: &Addresses,
 ) -> Result<(), Failure> {
+    let mut missing = Vec::new();
     for address in addresses {
         let answer = requester.execute(&services::deregister(name, address)).await?;
         if answer.done == Done::Delete(0, Vec::new()) {
-            return Err(Failure::No(format!("{name} was not registered at {address}")));
+            missing.push(address.as_str());
         }
+    }
+    if !missing.is_empty() {
+        return Err(Failure::No(format!("{name} was not registered at {}", missing.join(", "))));
     }
     Ok(())
 }
 
-async fn list(requester: &Requester, name: Option<&str>, as_json: bool) -> Result<(), Failure> {
-    let (_, pairs) = read_registrations(requester, name).await?;
+async fn list(
+    requester: &Requester,
+    name: Option<&str>,
+    consistency: Consistency,
+    as_json: bool,
+) -> Result<(), Failure> {
+    let (_, pairs) = read_registrations(requester, keys(name), consistency).await?;
     for (service, address) in pairs.iter().filter_map(|pair| parse_key(&pair.key)) {
         if as_json {
             print_json(&json!({"name": service, "address": address}))?;
@@ -163,7 +179,7 @@ fn print_change(event: &str, key: &[u8]) -> Result<(), Failure> {
 
 /// Prints the registered addresses, and then each change.
 async fn watch(requester: &Requester, name: Option<&str>) -> Result<(), Failure> {
-    let (revision, pairs) = read_registrations(requester, name).await?;
+    let (revision, pairs) = read_registrations(requester, keys(name), Consistency::Strong).await?;
     for pair in &pairs {
         print_change("up", &pair.key)?;
     }
@@ -187,19 +203,26 @@ async fn watch(requester: &Requester, name: Option<&str>) -> Result<(), Failure>
 pub(crate) async fn main(
     requester: &Requester,
     command: ServiceCommand,
+    consistency: Consistency,
 ) -> Result<Option<i32>, Failure> {
     match command {
         ServiceCommand::Run { name, address, ttl, command } => {
             let stop = leased_command::stop_signal()?;
-            return with_lease(
-                requester,
-                &format!("the registration of {name:?}"),
-                ttl,
-                async |lease| {
-                    register(requester, &name, std::slice::from_ref(&address), lease.id).await?;
-                    leased_command::run(lease, &stop, &command, &[]).await
-                },
-            )
+            let subject = format!("the registration of {name:?}");
+            return with_lease(requester, &subject, ttl, async |lease| {
+                let addresses = std::slice::from_ref(&address);
+                let previous = lease_of(requester, &name, &address).await;
+                register(requester, &name, addresses, lease.id).await?;
+                let code = leased_command::run(lease, &stop, &command, &[]).await;
+
+                // Hand the address back to an earlier instance. This fails if that has ended.
+                if let Some(previous) = previous
+                    && lease_of(requester, &name, &address).await == Some(lease.id)
+                {
+                    let _ = register(requester, &name, addresses, previous).await;
+                }
+                code
+            })
             .await;
         }
         ServiceCommand::Register { addresses, ttl } => {
@@ -208,7 +231,9 @@ pub(crate) async fn main(
         }
         ServiceCommand::Renew(addresses) => renew(requester, &addresses).await?,
         ServiceCommand::Deregister(addresses) => deregister(requester, &addresses).await?,
-        ServiceCommand::List { name, json } => list(requester, name.as_deref(), json).await?,
+        ServiceCommand::List { name, json } => {
+            list(requester, name.as_deref(), consistency, json).await?
+        }
         ServiceCommand::Watch { name } => watch(requester, name.as_deref()).await?,
     }
     Ok(None)

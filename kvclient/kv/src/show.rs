@@ -11,12 +11,23 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 
 /// Like [`print`], for arbitrary bytes.
 pub(crate) fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
+    write(bytes, || std::process::exit(0))
+}
+
+/// Like [`print`], for a command whose work or exit code matters even if the reader has exited.
+pub(crate) fn report(text: &str) -> Result<(), Failure> {
+    write(text.as_bytes(), || {})
+}
+
+fn write(bytes: &[u8], on_closed: fn()) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
-    match out.write_all(bytes).and_then(|()| out.flush()) {
-        Ok(()) => Ok(()),
-        Err(error) if error.kind() == ErrorKind::BrokenPipe => std::process::exit(0),
-        Err(error) => Err(Failure::Usage(format!("cannot write to standard output: {error}"))),
+    if let Err(error) = out.write_all(bytes).and_then(|()| out.flush()) {
+        if error.kind() != ErrorKind::BrokenPipe {
+            return Err(Failure::Usage(format!("cannot write to standard output: {error}")));
+        }
+        on_closed();
     }
+    Ok(())
 }
 
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {

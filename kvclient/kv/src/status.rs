@@ -6,7 +6,7 @@
 
 use crate::Failure;
 use crate::requester::Requester;
-use crate::show::{escape_line, print, print_json, table};
+use crate::show::{escape_line, report, table};
 use bytesize::ByteSize;
 use futures::future::join_all;
 use kv_cluster::NodeClient;
@@ -88,11 +88,11 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
     let Survey { reports, leader } = survey;
 
     if as_json {
-        print_json(&reports)?;
+        report(&(serde_json::to_string(&reports).expect("reports are serializable") + "\n"))?;
     } else {
-        print(&table(&rows(&reports)))?;
+        report(&table(&rows(&reports)))?;
         for reason in reports.iter().flat_map(problem_messages) {
-            print(&format!("\n{}\n", escape_line(&reason)))?;
+            report(&format!("\n{}\n", escape_line(&reason)))?;
         }
     }
 
@@ -137,7 +137,7 @@ fn check_accepts_writes(
 fn print_tolerance(voters: &[&ServerReport], leader: Server) -> Result<(), Failure> {
     let health = cluster_health(voters);
     for (first, second) in &health.conflicts {
-        print(&format!(
+        report(&format!(
             "\n{first} and {second} reject each other, so they cannot form a quorum together.\n"
         ))?;
     }
@@ -147,7 +147,7 @@ fn print_tolerance(voters: &[&ServerReport], leader: Server) -> Result<(), Failu
         1 => "and tolerates 1 server failure".to_owned(),
         count => format!("and tolerates {count} server failures"),
     };
-    print(&format!("\nThe leader is {leader}. The cluster accepts writes {tolerance}.\n"))
+    report(&format!("\nThe leader is {leader}. The cluster accepts writes {tolerance}.\n"))
 }
 
 /// Returns the healthy servers, and the pairs that reject each other.
@@ -255,11 +255,13 @@ async fn query_servers(requester: &Requester) -> Result<Survey, Failure> {
     let mut reports = Vec::new();
     for (server, answer) in answers {
         let address = members.get(&server).cloned().unwrap_or_default();
+        // Without a leader, this is all that is known about who votes.
+        let votes = status.members.iter().all(|member| member.server != server || member.votes);
         let (status, checks, error) = match answer {
             Ok((status, checks)) => (Some(status), checks, None),
             Err(error) => (None, Vec::new(), Some(error.to_string())),
         };
-        reports.push(ServerReport { server, address, votes: true, status, error, checks });
+        reports.push(ServerReport { server, address, votes, status, error, checks });
     }
 
     // Take the cluster's name from a server that knows a leader: the first server may not belong to
@@ -427,5 +429,5 @@ fn format_size(bytes: u64) -> String {
 
 pub(crate) async fn snapshot(requester: &Requester) -> Result<(), Failure> {
     let index = requester.ask(async |node| node.snapshot(context()).await).await?;
-    print(&format!("took a snapshot up to index {index}\n"))
+    report(&format!("took a snapshot up to index {index}\n"))
 }

@@ -43,6 +43,14 @@ fn usage_errors_are_reported_before_connecting() {
         "error: the key must not be empty\n"
     );
     assert_eq!(
+        stderr_of(&["delete", "", "--servers", &address]),
+        "error: the key must not be empty\n"
+    );
+    for option in ["--json", "--svg"] {
+        let error = stderr_of(&["load", option, "missing/file", "--servers", &address]);
+        assert!(error.starts_with("error: cannot write missing/file"), "{error}");
+    }
+    assert_eq!(
         stderr_of(&["get", "k", "--servers", "localhost"]),
         "error: invalid server address `localhost`; expected host and port, for example \
          127.0.0.1:7001\n"

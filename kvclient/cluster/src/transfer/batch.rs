@@ -58,10 +58,7 @@ struct PendingBatch {
 impl PendingBatch {
     /// Whether the batch has room for the entry, and does not contain its key yet.
     fn accepts(&self, entry: &AnyEntry) -> bool {
-        let key = match entry {
-            AnyEntry::Text(Entry { key, .. }) => key.as_bytes(),
-            AnyEntry::Other(key, _) => key,
-        };
+        let (key, _) = entry.as_bytes();
         let has_key = self.binary.contains_key(key)
             || std::str::from_utf8(key).is_ok_and(|key| self.texts.contains_key(key));
         let is_full = self.texts.len() + self.binary.len() >= MAX_BATCH_KEYS

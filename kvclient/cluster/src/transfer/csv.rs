@@ -10,8 +10,9 @@
 
 use crate::transfer::limit::{MAX_ENTRY_BYTES, TooLarge};
 use crate::transfer::quotes::QuoteChecker;
-use crate::transfer::{ETCD_EXPORT_HINT, Entry, ReadError};
+use crate::transfer::{ETCD_EXPORT_HINT, Entry, EntryError, ReadError};
 use csv::ByteRecord;
+use std::fmt::Display;
 use std::io::{BufRead, Cursor, Read};
 
 /// The evidence that a file is CSV if its first line is neither a header nor `sep=`.
@@ -37,6 +38,9 @@ impl FormatEvidence {
         }
     }
 }
+
+/// The delimiters that are detected.
+const DELIMITERS: [u8; 3] = [b',', b';', b'\t'];
 
 const MAYBE_NOT_CSV_MESSAGE: &str = "the file may not be CSV. Add the header `key,value`, or \
                                      specify the delimiter, for example `--delimiter ,`";
@@ -72,6 +76,10 @@ enum ColumnError {
     NoDelimiter,
     #[error("the delimiter between key and value is ambiguous. Specify it with --delimiter")]
     AmbiguousDelimiter,
+    #[error("the header is not the first row. Remove the rows above it, or add a header there")]
+    LateHeader,
+    #[error("the header has more than one `key` or `value` column. Rename the other")]
+    RepeatedColumn,
 }
 
 /// The indexes of the key and value cells in a row.
@@ -85,7 +93,7 @@ struct Columns {
 struct FirstRow {
     bytes: Vec<u8>,
     delimiter: u8,
-    /// Its line number: 2 after a `sep=` line, otherwise 1.
+    /// Its line number.
     line: u64,
     /// Whether a `sep=` line precedes it.
     has_delimiter_line: bool,
@@ -96,20 +104,21 @@ fn read_first_row<E>(
     input: &mut impl BufRead,
     delimiter: Option<u8>,
 ) -> Result<FirstRow, ReadError<E>> {
-    let bytes = read_line(input, 1)?;
+    let mut line = 0;
+    let bytes = read_line(input, &mut line)?;
 
     // Spreadsheets declare the delimiter on a separate line.
     if let [b's', b'e', b'p', b'=', declared] = *bytes.trim_ascii_end() {
-        let bytes = read_line(input, 2)?;
+        let bytes = read_line(input, &mut line)?;
         let delimiter = delimiter.unwrap_or(declared);
-        return Ok(FirstRow { bytes, delimiter, line: 2, has_delimiter_line: true });
+        return Ok(FirstRow { bytes, delimiter, line, has_delimiter_line: true });
     }
 
     let delimiter = match delimiter {
         Some(delimiter) => delimiter,
-        None => find_delimiter(&bytes).map_err(|error| invalid(1, &error.to_string()))?,
+        None => find_delimiter(&bytes).map_err(|error| invalid(line, error))?,
     };
-    Ok(FirstRow { bytes, delimiter, line: 1, has_delimiter_line: false })
+    Ok(FirstRow { bytes, delimiter, line, has_delimiter_line: false })
 }
 
 /// Passes the entry in each row to `on_entry`.
@@ -122,9 +131,13 @@ pub(crate) fn read<E>(
     let FirstRow { bytes: first_row, delimiter, line: first_line, has_delimiter_line } =
         read_first_row(&mut input, delimiter)?;
 
-    // A header or a `sep=` line proves that the file is CSV.
     let first_cells = parse_row(&first_row, delimiter);
     let header_columns = parse_header(&first_cells);
+    let is_repeated = |title| columns_named(&first_cells, title).count() > 1;
+    if header_columns.is_some() && (is_repeated("key") || is_repeated("value")) {
+        return Err(invalid(first_line, ColumnError::RepeatedColumn));
+    }
+    // A header or a `sep=` line proves that the file is CSV.
     let is_certain = header_columns.is_some() || has_delimiter_line;
     // With `key, value`, the space is part of the delimiter.
     let has_leading_spaces =
@@ -141,19 +154,20 @@ pub(crate) fn read<E>(
     }
 
     let mut rows = builder(delimiter).from_reader(text);
-    for (index, row) in rows.byte_records().enumerate() {
-        // The reader stops after an error, so one in the header must be reported too.
-        let row = row.map_err(|error| ReadError::Invalid(error.to_string()))?;
-        let line = first_line - 1 + row.position().map_or(0, csv::Position::line);
-        let is_header = index == 0 && header_columns.is_some();
+    let mut row = ByteRecord::new();
+    if header_columns.is_some() {
+        rows.read_byte_record(&mut row).map_err(ReadError::invalid)?;
+    }
+    while rows.read_byte_record(&mut row).map_err(ReadError::invalid)? {
+        let line = rows.get_ref().row_line;
         // Spreadsheet exports can contain empty rows.
-        if is_header || used_columns(&row) == 0 {
+        if used_columns(&row) == 0 {
             continue;
         }
 
         let columns =
             key_value_columns(&row, header_columns, used_columns(&first_cells), delimiter)
-                .map_err(|error| invalid(line, &error.to_string()))?;
+                .map_err(|error| invalid(line, error))?;
         let key = cell_text(&row, columns.key, has_leading_spaces);
         let value = cell_text(&row, columns.value, has_leading_spaces);
         let (Some(key), Some(value)) = (key, value) else {
@@ -162,23 +176,34 @@ pub(crate) fn read<E>(
         if !is_certain && !evidence.accepts_key(&key) {
             return Err(invalid(line, MAYBE_NOT_CSV_MESSAGE));
         }
-        let entry =
-            Entry::from_file(key, value).map_err(|error| invalid(line, &error.to_string()))?;
-        on_entry(entry)?;
+        if key.is_empty() {
+            return Err(invalid(line, EntryError::NoKey));
+        }
+        on_entry(Entry { key, value })?;
     }
     Ok(())
 }
 
-fn invalid<E>(line: u64, reason: &str) -> ReadError<E> {
+fn invalid<E>(line: u64, reason: impl Display) -> ReadError<E> {
     ReadError::Invalid(format!("line {line}: {reason}"))
 }
 
-fn read_line<E>(input: &mut impl BufRead, number: u64) -> Result<Vec<u8>, ReadError<E>> {
-    let mut line = Vec::new();
-    match input.take(MAX_ENTRY_BYTES as u64).read_until(b'\n', &mut line) {
-        Ok(MAX_ENTRY_BYTES) => Err(invalid(number, &TooLarge.to_string())),
-        Ok(_) => Ok(line),
-        Err(error) => Err(ReadError::Invalid(error.to_string())),
+/// Reads the next line that is not an empty row, and advances `number` to it.
+fn read_line<E>(input: &mut impl BufRead, number: &mut u64) -> Result<Vec<u8>, ReadError<E>> {
+    loop {
+        *number += 1;
+        let mut line = Vec::new();
+        input
+            .take(MAX_ENTRY_BYTES as u64)
+            .read_until(b'\n', &mut line)
+            .map_err(ReadError::invalid)?;
+        if line.len() == MAX_ENTRY_BYTES {
+            return Err(invalid(*number, TooLarge));
+        }
+        let consists_of = |delimiter| line.trim_ascii().iter().all(|byte| *byte == delimiter);
+        if line.is_empty() || !DELIMITERS.into_iter().any(consists_of) {
+            return Ok(line);
+        }
     }
 }
 
@@ -208,6 +233,7 @@ fn key_value_columns(
             Err(ColumnError::FewerThanHeader { expected, found: row.len() })
         }
         Some(columns) => Ok(columns),
+        None if parse_header(row).is_some() => Err(ColumnError::LateHeader),
         None if found > 2 => Err(ColumnError::MoreThanTwoColumns { found, delimiter }),
         None if row.len() < 2 => Err(ColumnError::FewerThanTwoColumns { found }),
         None => Ok(Columns { key: 0, value: 1 }),
@@ -244,33 +270,26 @@ fn used_columns(row: &ByteRecord) -> usize {
 
 /// Returns the indexes of the key and value columns if this row is a header.
 fn parse_header(row: &ByteRecord) -> Option<Columns> {
-    let column_of =
-        |title: &[u8]| row.iter().position(|cell| cell.trim_ascii().eq_ignore_ascii_case(title));
-    Some(Columns { key: column_of(b"key")?, value: column_of(b"value")? })
+    let key = columns_named(row, "key").next()?;
+    Some(Columns { key, value: columns_named(row, "value").next()? })
+}
+
+fn columns_named(row: &ByteRecord, title: &str) -> impl Iterator<Item = usize> {
+    (0..row.len()).filter(|column| row[*column].trim_ascii().eq_ignore_ascii_case(title.as_bytes()))
 }
 
 /// Detects the delimiter in this line.
 fn find_delimiter(line: &[u8]) -> Result<u8, ColumnError> {
-    let mut with_two_columns = Vec::new();
-    let mut with_more_columns = None;
-    let mut with_empty_value = None;
-    for delimiter in [b',', b';', b'\t'] {
-        let row = parse_row(line, delimiter);
-        if parse_header(&row).is_some() {
-            return Ok(delimiter);
-        }
-        match used_columns(&row) {
-            2 => with_two_columns.push(delimiter),
-            3.. if with_more_columns.is_none() => with_more_columns = Some(delimiter),
-            1 if row.len() > 1 => with_empty_value = Some(delimiter),
-            _ => {}
-        }
+    let rows = DELIMITERS.map(|delimiter| (delimiter, parse_row(line, delimiter)));
+    if let Some((delimiter, _)) = rows.iter().find(|(_, row)| parse_header(row).is_some()) {
+        return Ok(*delimiter);
     }
 
-    match with_two_columns[..] {
-        [delimiter] => Ok(delimiter),
-        // If there are more columns, parsing the row will return a better error.
-        [] => with_more_columns.or(with_empty_value).ok_or(ColumnError::NoDelimiter),
-        _ => Err(ColumnError::AmbiguousDelimiter),
-    }
+    // Only the first one can be assumed: any other could move part of the value into the key.
+    let candidates = rows.iter().filter(|(_, row)| row.len() > 1);
+    let &(first, _) =
+        candidates.min_by_key(|(_, row)| row[0].len()).ok_or(ColumnError::NoDelimiter)?;
+    let precedes_quote = line.windows(2).any(|pair| pair == [first, b'"']);
+    let another_fits = rows.iter().any(|(other, row)| *other != first && used_columns(row) == 2);
+    if another_fits && !precedes_quote { Err(ColumnError::AmbiguousDelimiter) } else { Ok(first) }
 }

@@ -86,8 +86,8 @@ pub(crate) fn read<E>(
     let result = read_all(LimitedJson::new(input, size), &mut entries);
     match (stopped, result) {
         (Some(error), _) => Err(error),
-        (None, Err(error)) => Err(ReadError::Invalid(error.to_string())),
-        (None, Ok(())) => guard.end().map_err(|error| ReadError::Invalid(error.to_string())),
+        (None, Err(error)) => Err(ReadError::invalid(error)),
+        (None, Ok(())) => guard.end().map_err(ReadError::invalid),
     }
 }
 
@@ -105,6 +105,9 @@ fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Re
         if let FlatObjectState::Possible = entries.flat {
             entries.flat = FlatObjectState::Impossible;
         }
+    }
+    if let FlatObjectState::Possible = entries.flat {
+        return Err(de::Error::custom("the file is empty"));
     }
     entries.flush().map_err(de::Error::custom)
 }
@@ -133,7 +136,8 @@ enum FlatObjectState {
 
 impl EntryReceiver<'_> {
     fn add(&mut self, entry: AnyEntry, value_field: ValueField) -> Result<(), ImportError> {
-        if entry.has_no_key() {
+        let (key, _) = entry.as_bytes();
+        if key.is_empty() {
             return Err(EntryError::NoKey.into());
         }
         self.size.set(0);
@@ -195,7 +199,7 @@ struct Fields {
     is_key_encoded: bool,
     /// Whether the value is base64.
     is_value_encoded: bool,
-    /// A field specific to Consul or etcd.
+    /// A field that a plain entry does not have.
     foreign_field: Option<String>,
     /// All fields and their values, which may turn out to be user keys. `None` once a non-text
     /// value is seen.
@@ -286,19 +290,19 @@ impl Fields {
 
         let text = match name {
             // The fields of an export.
-            "keys" => {
-                let text = map.next_value_seed(KeysSeed { entries })?;
-                // A string would be the value of a user's key named `keys`.
-                if text.is_none() {
+            "keys" | "kvs" => {
+                let section = if name == "keys" { Section::Keys } else { Section::Kvs };
+                let text = map.next_value_seed(SectionSeed { entries, section })?;
+                // A string would be the value of a user's key with this name.
+                if text.is_some() {
+                    self.foreign_field = Some(name.to_owned());
+                } else {
                     self.is_export = true;
+                    if section == Section::Kvs {
+                        self.producer = Producer::Etcd;
+                    }
                 }
                 text
-            }
-            "kvs" => {
-                map.next_value_seed(ItemSeed { entries, is_top_level: false })?;
-                self.is_export = true;
-                self.producer = Producer::Etcd;
-                None
             }
             "index" => into_string(map.next_value()?),
 
@@ -318,8 +322,13 @@ impl Fields {
 
             // Fields that identify the producer.
             "flags" | "CreateIndex" | "ModifyIndex" => {
-                self.producer = Producer::Consul;
-                into_string(map.next_value()?)
+                // Consul writes numbers here.
+                let text = into_string(map.next_value()?);
+                match text {
+                    Some(_) => self.foreign_field = Some(name.to_owned()),
+                    None => self.producer = Producer::Consul,
+                }
+                text
             }
             "create_revision" | "mod_revision" => {
                 self.producer = Producer::Etcd;
@@ -458,23 +467,28 @@ fn decode_base64(base64: &str, subject: impl Fn() -> String) -> Result<Vec<u8>, 
     STANDARD.decode(base64).map_err(|_| ImportError::Base64(subject()))
 }
 
-/// The keys of an export, or a string if the user has a key named `keys`.
-struct KeysSeed<'a, 'b> {
-    entries: &'a mut EntryReceiver<'b>,
+/// The parts of an export that contain entries.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Section {
+    Keys,
+    Kvs,
 }
 
-impl<'de> DeserializeSeed<'de> for KeysSeed<'_, '_> {
+/// A section of an export, or a string if the user has a key with the section's name.
+struct SectionSeed<'a, 'b> {
+    entries: &'a mut EntryReceiver<'b>,
+    section: Section,
+}
+
+impl<'de> DeserializeSeed<'de> for SectionSeed<'_, '_> {
     type Value = Option<String>;
 
-    fn deserialize<D: Deserializer<'de>>(
-        self,
-        deserializer: D,
-    ) -> Result<Option<String>, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_any(self)
     }
 }
 
-impl<'de> Visitor<'de> for KeysSeed<'_, '_> {
+impl<'de> Visitor<'de> for SectionSeed<'_, '_> {
     type Value = Option<String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -485,7 +499,18 @@ impl<'de> Visitor<'de> for KeysSeed<'_, '_> {
         Ok(Some(text.to_owned()))
     }
 
+    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Option<String>, A::Error> {
+        if self.section == Section::Keys {
+            return Err(de::Error::invalid_type(Unexpected::Seq, &self));
+        }
+        ItemSeed { entries: self.entries, is_top_level: false }.visit_seq(items).map(|()| None)
+    }
+
     fn visit_map<A: MapAccess<'de>>(self, mut keys: A) -> Result<Option<String>, A::Error> {
+        if self.section == Section::Kvs {
+            let item = ItemSeed { entries: self.entries, is_top_level: false };
+            return item.visit_map(keys).map(|()| None);
+        }
         while let Some(key) = keys.next_key::<String>()? {
             let value = keys.next_value_seed(StringSeed::new("a value"))?.unwrap_or_default();
             self.entries
@@ -512,10 +537,7 @@ impl StringSeed {
 impl<'de> DeserializeSeed<'de> for StringSeed {
     type Value = Option<String>;
 
-    fn deserialize<D: Deserializer<'de>>(
-        self,
-        deserializer: D,
-    ) -> Result<Option<String>, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_any(self)
     }
 }
@@ -529,10 +551,6 @@ impl Visitor<'_> for StringSeed {
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Option<String>, E> {
         Ok(Some(text.to_owned()))
-    }
-
-    fn visit_string<E: de::Error>(self, text: String) -> Result<Option<String>, E> {
-        Ok(Some(text))
     }
 
     fn visit_unit<E: de::Error>(self) -> Result<Option<String>, E> {

@@ -58,11 +58,6 @@ impl Entry {
         }
         Ok(Entry { key, value })
     }
-
-    /// Creates an entry from a file, where the value may be empty.
-    fn from_file(key: String, value: String) -> Result<Entry, EntryError> {
-        if key.is_empty() { Err(EntryError::NoKey) } else { Ok(Entry { key, value }) }
-    }
 }
 
 /// An entry from a file, for a store with revisions.
@@ -84,20 +79,18 @@ impl AnyEntry {
         }
     }
 
-    fn has_no_key(&self) -> bool {
+    /// Returns the key and the value.
+    fn as_bytes(&self) -> (&[u8], &[u8]) {
         match self {
-            AnyEntry::Text(entry) => entry.key.is_empty(),
-            AnyEntry::Other(key, _) => key.is_empty(),
+            AnyEntry::Text(Entry { key, value }) => (key.as_bytes(), value.as_bytes()),
+            AnyEntry::Other(key, value) => (key, value),
         }
     }
 
     /// Returns the bytes of memory that the entry takes.
     fn size(&self) -> usize {
-        let heap_bytes = match self {
-            AnyEntry::Text(Entry { key, value }) => key.len() + value.len(),
-            AnyEntry::Other(key, value) => key.len() + value.len(),
-        };
-        size_of::<AnyEntry>() + heap_bytes
+        let (key, value) = self.as_bytes();
+        size_of::<AnyEntry>() + key.len() + value.len()
     }
 
     /// Converts the entry to text.
@@ -166,6 +159,12 @@ pub enum ReadError<E> {
     Stopped(E),
 }
 
+impl<E> ReadError<E> {
+    fn invalid(reason: impl ToString) -> ReadError<E> {
+        ReadError::Invalid(reason.to_string())
+    }
+}
+
 /// Reads a file and passes each entry to `on_entry`, including entries with an empty value. If no
 /// format is given, the first character determines it: `{` or `[` means JSON. Anything else must be
 /// recognizable as CSV, either by its header or because every key is a single word.
@@ -203,16 +202,15 @@ fn read_entries<E>(
     allow_binary: bool,
     mut on_entry: impl FnMut(AnyEntry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
-    let invalid_error = |error: std::io::Error| ReadError::Invalid(error.to_string());
     let mut text = Text::new(std::io::BufReader::new(input));
     // A failed export may leave an empty file, which must not be imported.
-    if text.fill_buf().map_err(invalid_error)?.is_empty() {
+    if text.fill_buf().map_err(ReadError::invalid)?.is_empty() {
         return Err(ReadError::Invalid("the file is empty".to_owned()));
     }
     let (delimiter, evidence) = match format {
         Some(Format::Json) => return json::read(text, allow_binary, on_entry),
         Some(Format::Csv { delimiter }) => (delimiter, FormatEvidence::Declared),
-        _ if starts_with_json(&mut text).map_err(invalid_error)? => {
+        _ if starts_with_json(&mut text).map_err(ReadError::invalid)? => {
             return json::read(text, allow_binary, on_entry);
         }
         Some(Format::JsonOrCsvWithHeader) => (None, FormatEvidence::None),
@@ -224,7 +222,7 @@ fn read_entries<E>(
             if entry.value.is_empty() { ValueField::Missing } else { ValueField::Present };
         guard.forward(AnyEntry::Text(entry), value_field, &mut on_entry)
     })?;
-    guard.end().map_err(|error| ReadError::Invalid(error.to_string()))
+    guard.end().map_err(ReadError::invalid)
 }
 
 /// Returns whether the first character starts an object or an array.

@@ -22,7 +22,8 @@ enum QuoteState {
 }
 
 /// Passes text through up to the first invalid quote, where it returns an error with the line
-/// number.
+/// number. A read never goes beyond the end of a row, so the parser has returned all earlier rows
+/// by then.
 pub(crate) struct QuoteChecker<R> {
     input: R,
     delimiter: u8,
@@ -30,11 +31,11 @@ pub(crate) struct QuoteChecker<R> {
     line: u64,
     /// The line on which the last quoted cell started.
     start_line: u64,
-    /// The line on which the current row started.
-    row_line: u64,
+    /// The line on which the current row started. The `csv` crate's own count is too low after
+    /// `\r\n` and after empty lines.
+    pub(crate) row_line: u64,
     /// The length of the current row so far.
     row_bytes: usize,
-    error: Option<QuoteError>,
     /// The error to report for an unquoted cell with a leading space, if leading spaces are not
     /// allowed.
     leading_space_error: Option<&'static str>,
@@ -69,7 +70,6 @@ impl<R: BufRead> QuoteChecker<R> {
             start_line: line,
             row_line: line,
             row_bytes: 0,
-            error: None,
             leading_space_error: None,
         }
     }
@@ -112,6 +112,9 @@ impl<R: BufRead> QuoteChecker<R> {
 
     /// Counts a character that has been processed, and limits the length of its row.
     fn advance_position(&mut self, byte: u8) -> Result<(), QuoteError> {
+        if self.row_bytes == 0 {
+            self.row_line = self.line;
+        }
         if byte == b'\n' {
             self.line += 1;
         }
@@ -119,7 +122,6 @@ impl<R: BufRead> QuoteChecker<R> {
 
         // A line break in a quoted cell does not end the row.
         if matches!((self.state, byte), (QuoteState::Start, b'\n' | b'\r')) {
-            self.row_line = self.line;
             self.row_bytes = 0;
         }
         if self.row_bytes > MAX_ENTRY_BYTES {
@@ -131,23 +133,20 @@ impl<R: BufRead> QuoteChecker<R> {
 
 impl<R: BufRead> Read for QuoteChecker<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if let Some(error) = self.error.take() {
-            return Err(io::Error::other(error));
-        }
-        let count = self.input.read(buffer)?;
-        if count == 0 && !buffer.is_empty() && matches!(self.state, QuoteState::Quoted) {
-            return Err(io::Error::other(QuoteError::Unterminated(self.start_line)));
-        }
-        for (offset, byte) in buffer[..count].iter().enumerate() {
-            if let Err(error) = self.step(*byte) {
-                if offset == 0 {
-                    return Err(io::Error::other(error));
+        for (count, slot) in buffer.iter_mut().enumerate() {
+            let Some(&byte) = self.input.fill_buf()?.first() else {
+                if matches!(self.state, QuoteState::Quoted) {
+                    return Err(io::Error::other(QuoteError::Unterminated(self.start_line)));
                 }
-                // Return the valid text first, and the error on the next read.
-                self.error = Some(error);
-                return Ok(offset);
+                return Ok(count);
+            };
+            self.input.consume(1);
+            self.step(byte).map_err(io::Error::other)?;
+            *slot = byte;
+            if self.row_bytes == 0 {
+                return Ok(count + 1);
             }
         }
-        Ok(count)
+        Ok(buffer.len())
     }
 }

@@ -97,6 +97,22 @@ fn equivalent_formats_result_in_the_same_entries() {
 }
 
 #[test]
+fn empty_rows_may_precede_the_first_row() {
+    for file in ["\nkey,value\na,1\n", ";;\r\n\r\nvalue;key\r\n1;a\r\n", "sep=,\n\nkey,value\na,1"]
+    {
+        assert_eq!(entries(file), entries("a,1"), "{file}");
+    }
+}
+
+#[test]
+fn a_quoted_value_does_not_make_the_delimiter_ambiguous() {
+    for (file, value) in [("a,\"x;y\"\n", "x;y"), ("\"a\";\"1,5\"\n", "1,5"), ("a;x,y,z", "x,y,z")]
+    {
+        assert_eq!(entries(file), Ok(vec![("a".to_owned(), value.to_owned())]), "{file}");
+    }
+}
+
+#[test]
 fn the_first_value_may_be_empty() {
     let expected = entries("key,value\na,\nb,2\n").expect("the file is valid");
     for file in ["a,\nb,2\n", "a;\"\"\r\nb;2\r\n", "a\t\nb\t2\n"] {
@@ -117,6 +133,16 @@ fn invalid_files_are_rejected_with_the_line() {
         ("a,1\nb\n", "line 2: expected 2 columns, a key and a value, but found 1"),
         ("sep=,\na,1\n,2\n", "line 3: the key must not be empty"),
         ("a;1,2\n", "line 1: the delimiter between key and value is ambiguous"),
+        ("a,x;y,z\n", "line 1: the delimiter between key and value is ambiguous"),
+        ("a,\"x;y\",note\n", "line 1: expected 2 columns, a key and a value, but found 3"),
+        ("Settings,\nvalue,key\n1,a\n", "line 2: the header is not the first row"),
+        ("Sheet;1\n\nKey;Value\na;1\n", "line 3: the header is not the first row"),
+        ("key,value,Value\na,1,2\n", "line 1: the header has more than one"),
+        ("\nkey,key,value\na,b,2\n", "line 2: the header has more than one"),
+        ("a,1\r\nb,2\r\nc\r\nd,4\r\n", "line 3: expected 2 columns"),
+        ("a,\"1\n2\"\n\n\nc", "line 5: expected 2 columns"),
+        (r#"{"key":"a","value":"abcd","flags":"-v"}"#, "unexpected field \"flags\""),
+        (r#"[{"key":"a","value":"1","keys":"b"}]"#, "unexpected field \"keys\""),
         ("just text\n", "line 1: expected JSON, or a key and a value"),
         (
             "key,value\nmotd,Hello, world\n",
@@ -156,6 +182,7 @@ fn invalid_files_are_rejected_with_the_line() {
         let message = entries(file).expect_err(file).to_string();
         assert!(message.starts_with(error), "{message}");
     }
+    assert_eq!(entries_in_format("\r\n", Some(Format::Json)), entries(""));
     let semicolon_csv = Some(Format::Csv { delimiter: Some(b';') });
     assert_eq!(
         entries_in_format("a;1,2\n", semicolon_csv),
@@ -224,6 +251,7 @@ fn the_order_of_fields_does_not_change_what_is_imported() {
     for (names, is_flat) in [
         (&["key", "host"][..], true),
         (&["value", "name", "version"], true),
+        (&["kvs", "keys", "flags", "name"], true),
         (&["key", "value", "id"], false),
         (&["key", "valeu"], false),
         (&["kye", "value", "count"], false),

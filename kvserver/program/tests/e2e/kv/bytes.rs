@@ -124,6 +124,13 @@ pub(crate) fn special_files_are_written_to_and_never_replaced(cluster: &mut Clus
     }
     assert!(fs::metadata(path_of("pipe")).expect("the file exists").file_type().is_fifo());
 
+    // Commands that overlap must not share a temporary file, or one would publish the other's.
+    for command in ["backup", "export"] {
+        fs::write(path_of("both.part"), "unfinished").expect("the file is written");
+        kv(cluster, &[command.as_bytes(), b"both"], b"");
+        assert!(path_of("both.part").exists(), "{command}");
+    }
+
     // The export replaces the target of a symbolic link, not the link itself.
     fs::write(path_of("today"), "old").expect("the file is written");
     std::os::unix::fs::symlink("today", path_of("latest")).expect("a link");

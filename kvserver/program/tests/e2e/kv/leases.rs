@@ -52,6 +52,14 @@ pub(crate) fn services_are_registered_until_their_lease_expires(cluster: &mut Cl
         cluster.kv(&["service", "list", "we"], ""),
         negative_result("we has no registered addresses")
     );
+    // A second instance, which finds the port in use, does not deregister the first.
+    assert_eq!(cluster.kv(&["service", "run", "web", "10.0.0.2:80", "false"], "").0, 1);
+    cluster.ok(&["service", "renew", "web", "10.0.0.2:80"]);
+    cluster.ok(&["service", "register", "web", "b:1"]);
+    assert_eq!(
+        cluster.kv(&["service", "deregister", "web", "a:1", "b:1", "c:1"], ""),
+        negative_result("web was not registered at a:1, c:1")
+    );
     cluster.ok(&["service", "deregister", "web", "10.0.0.1:80"]);
     assert_eq!(cluster.kv(&["service", "deregister", "web", "10.0.0.1:80"], "").0, 1);
     wait_until("the registration has expired", || {

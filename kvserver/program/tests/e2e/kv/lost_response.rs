@@ -65,6 +65,32 @@ fn relay(mut from: TcpStream, mut to: TcpStream, mut should_forward: impl FnMut(
     let _ = to.shutdown(Shutdown::Write);
 }
 
+/// Starts a proxy that closes its first connection, and returns its address.
+fn start_late_proxy(server: String) -> String {
+    let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = socket.local_addr().expect("the socket is bound").to_string();
+    thread::spawn(move || {
+        for caller in socket.incoming().flatten().skip(1) {
+            let Ok(server) = TcpStream::connect(&server) else { continue };
+            for (from, to) in [(clone(&server), clone(&caller)), (caller, server)] {
+                thread::spawn(move || relay(from, to, |_| true));
+            }
+        }
+    });
+    address
+}
+
+pub(crate) fn a_failed_first_attempt_does_not_change_the_result(cluster: &mut Cluster) {
+    wait_until("s1 may stop", || cluster.kv(&["cluster", "may-stop", "s1"], "").0 == 0);
+    for (command, expected) in [(&["cluster", "may-stop", "s2"][..], 1), (&["backup", "file"], 0)] {
+        let proxy = start_late_proxy(cluster.address(3).to_string());
+        let (code, out, error) = cluster.kv(&[command, &["--servers", &proxy]].concat(), "");
+        assert_eq!(code, expected, "{command:?}: {out}{error}");
+    }
+    // The permit ends with a restart.
+    cluster.stop(1);
+}
+
 pub(crate) fn retried_import_does_not_undo_newer_writes(cluster: &mut Cluster) {
     let stalled: StalledConnections = Arc::new(Mutex::new(Some(Vec::new())));
     let servers: Vec<String> = cluster

@@ -144,6 +144,7 @@ fn restarts() {
             restart::the_first_failure_ends_the_restart,
             #[cfg(unix)]
             restart::a_watch_survives_a_full_cluster_restart,
+            lost_response::a_failed_first_attempt_does_not_change_the_result,
             unresponsive::unresponsive_servers_do_not_block_requests,
             history::old_revisions_are_compacted_by_count_or_age,
         ],

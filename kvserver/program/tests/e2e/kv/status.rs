@@ -50,6 +50,11 @@ pub(crate) fn status_shows_failed_servers_and_remaining_tolerance(cluster: &mut 
                     including a leader. Start s1, s2 ";
     assert!(stderr.contains(expected) && stderr.contains("`kvserver recover`"), "{stderr}");
     assert_eq!(cluster.ok(&["get", "k", "--consistency", "stale"]), "w\n");
+    cluster.ok(&["service", "list", "--consistency", "stale"]);
+    assert_eq!(cluster.kv(&["elect", "nobody", "--consistency", "stale"], "").0, 1);
+    let mut unread = cluster.start_kv(&["status"]);
+    drop(unread.stdout.take());
+    assert_eq!(unread.wait_with_output().expect("kv exits").status.code(), Some(3));
     // A single server may be missing writes, so its export never replaces an existing file.
     let file = cluster.folder().join("saved.json").display().to_string();
     let export = || cluster.kv(&["export", &file, "--consistency", "stale"], "");

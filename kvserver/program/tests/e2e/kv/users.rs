@@ -41,6 +41,7 @@ pub(crate) fn role_permissions_are_enforced(cluster: &mut Cluster) {
         ("--user ann:pw role list", 0, r#"from "a" end "c""#),
         ("--user ann:pw user delete root", 2, "permission denied"),
         ("--user root:secret user add bob --role none", 2, "no such role"),
+        ("--user ann:pw backup backup", 2, "permission denied"),
         ("--user root:secret backup backup", 0, ""),
     ] {
         let (actual, out, error) = kv(cluster, line, "");
