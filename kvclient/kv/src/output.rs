@@ -89,15 +89,12 @@ fn open(path: &Path) -> io::Result<Output> {
     let file = replacement.file().try_clone()?;
     #[cfg(unix)]
     if let Ok(old_metadata) = fs::metadata(&target) {
-        use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+        use std::os::unix::fs::PermissionsExt;
         const READABLE_BY_OTHERS: u32 = 0o004;
 
         // Keep the old file's mode, unless everybody can read it: that was most likely the default,
         // whereas any other mode was chosen.
         if old_metadata.permissions().mode() & READABLE_BY_OTHERS == 0 {
-            // The mode was chosen for this group and owner. Only root can set the owner.
-            let _ = fchown(&file, None, Some(old_metadata.gid()));
-            let _ = fchown(&file, Some(old_metadata.uid()), None);
             file.set_permissions(old_metadata.permissions())?;
         }
     }

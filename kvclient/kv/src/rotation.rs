@@ -78,7 +78,7 @@ async fn repeat_until(
     loop {
         let status = send(requester, request).await?;
         let (finished, lagging): (Vec<Server>, Vec<Server>) =
-            status.steps.keys().partition(|server| status.steps[server] >= target);
+            status.steps.keys().partition(|server| status.steps[*server] >= target);
         let has_majority = finished.len() > lagging.len();
         if has_majority && lagging.iter().all(|server| status.down.contains(server)) {
             return Ok(Progress { finished, lagging });
