@@ -1,12 +1,12 @@
 //! Executes a step. The state may have changed since it was observed, so Kubernetes compares object
 //! versions and the servers validate each request.
 
-use crate::api::{Api, StepError, cluster_key};
+use crate::api::{Api, CLUSTER_KEY, Object, StepError};
 use crate::certificates::provide_token;
 use crate::objects::{Objects, is_unused};
 use crate::observation::{BACKUP_COMMANDS, Observation, RECORD_KEY, SUBDOMAIN_KEY};
 use crate::plan::{Record, StartMode, Step, Template, WaitReason};
-use crate::refusal::QUOTA_EXCEEDED;
+use crate::refusal::Reason;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
 use raftlab_types::Server;
@@ -47,13 +47,13 @@ pub(crate) async fn execute_step(
         }
         Step::DeletePod(server) => {
             observation.servers.request_stop_permit(*server).await?;
-            delete_pod(api, observation, *server).await
+            delete(api, observation.pods.get(server)).await
         }
-        Step::Interrupt(server) => delete_pod(api, observation, *server).await,
-        Step::DeleteVolume(server) => match observation.volumes.get(server) {
-            Some(volume) => api.delete_if_unchanged(volume).await,
-            None => Ok(()),
-        },
+        Step::Interrupt(server) => delete(api, observation.pods.get(server)).await,
+        // A claim that has lost its storage counts as terminating, but nobody else deletes it.
+        Step::DeleteVolume(server) | Step::Wait(WaitReason::Volume(server)) => {
+            delete(api, observation.volumes.get(server)).await
+        }
         Step::Transfer { to, .. } => Ok(observation.servers.transfer(*to).await?),
         Step::Join(server, replaces) => {
             Ok(observation.servers.join(*server, objects.address(*server), *replaces).await?)
@@ -64,7 +64,8 @@ pub(crate) async fn execute_step(
         Step::Backup => {
             api.create(&objects.backup_volume()).await?;
             // Use the first command that has no pod yet.
-            let attempt = observation.backups.iter().position(Option::is_none).unwrap_or_default();
+            let attempt =
+                observation.tasks.backups.iter().position(Option::is_none).unwrap_or_default();
             api.create(&objects.backup_pod(BACKUP_COMMANDS[attempt], &voters(observation))).await
         }
         Step::Recover(server) => {
@@ -157,7 +158,7 @@ async fn check_new_templates(
             let pod = objects.server_pod(*server, StartMode::Join(None), &[], template);
             match api.dry_run(&pod).await {
                 // The quota still counts the pod that the new one will replace.
-                Err(StepError::Refused(refusal)) if refusal.reason == QUOTA_EXCEEDED => {}
+                Err(StepError::Refused(refusal)) if refusal.reason == Reason::QuotaExceeded => {}
                 result => result?,
             }
         }
@@ -165,9 +166,9 @@ async fn check_new_templates(
     Ok(())
 }
 
-async fn delete_pod(api: &Api, observation: &Observation, server: Server) -> Result<(), StepError> {
-    match observation.pods.get(&server) {
-        Some(pod) => api.delete_if_unchanged(pod).await,
+async fn delete(api: &Api, observed: Option<&impl Object>) -> Result<(), StepError> {
+    match observed {
+        Some(object) => api.delete_if_unchanged(object).await,
         None => Ok(()),
     }
 }
@@ -178,14 +179,13 @@ async fn write_record(
     observation: &Observation,
     record: &Record,
 ) -> Result<(), StepError> {
-    let text =
-        serde_json::to_string(record).map_err(|error| StepError::Transient(error.to_string()))?;
+    let text = serde_json::to_string(record).expect("server IDs are valid JSON keys");
     let empty_map = || ConfigMap {
         metadata: objects.retained_metadata(&objects.record_name()),
         ..ConfigMap::default()
     };
     let mut map = observation.record.clone().unwrap_or_else(empty_map);
-    map.labels_mut().insert(cluster_key(), objects.name());
+    map.labels_mut().insert(CLUSTER_KEY.to_owned(), objects.name());
     let entries =
         [(RECORD_KEY.to_owned(), text), (SUBDOMAIN_KEY.to_owned(), objects.subdomain.clone())];
     map.data.get_or_insert_default().extend(entries);

@@ -1,7 +1,6 @@
 //! Access to the Kubernetes API, limited to the operator's namespace.
 
 use crate::refusal::StepRefusal;
-use crate::resource::GROUP;
 use k8s_openapi::api::core::v1::Event;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
@@ -9,7 +8,6 @@ use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
-use std::io;
 
 /// The status code for an object that does not exist.
 pub(crate) const NOT_FOUND: u16 = 404;
@@ -31,8 +29,9 @@ pub enum StepError {
 }
 
 impl StepError {
-    pub(crate) fn from_certificate_io(error: io::Error) -> StepError {
-        StepError::Transient(format!("cannot read or write certificates: {error}"))
+    /// Returns a refusal by the operator or the servers.
+    pub(crate) fn refused(message: String) -> StepError {
+        StepError::Refused(StepRefusal::general(message))
     }
 }
 
@@ -61,10 +60,8 @@ pub(crate) fn has_status(error: &kube::Error, code: u16) -> bool {
     matches!(error, kube::Error::Api(status) if status.code == code)
 }
 
-/// Returns the key of the label that says which cluster an object belongs to.
-pub(crate) fn cluster_key() -> String {
-    format!("{GROUP}/cluster")
-}
+/// The label that says which cluster an object belongs to.
+pub(crate) const CLUSTER_KEY: &str = "raftlab.io/cluster";
 
 /// Checks that an object belongs to a cluster. Version 0.1 did not label all of them; `is_legacy`
 /// says whether the object looks like one of those.
@@ -73,7 +70,7 @@ pub(crate) fn check_owner<K: Object>(
     cluster: &str,
     is_legacy: bool,
 ) -> Result<(), StepError> {
-    let owner = object.labels().get(&cluster_key());
+    let owner = object.labels().get(CLUSTER_KEY);
     let belongs_to_cluster = match owner {
         Some(owner) => owner == cluster,
         None => is_legacy,
@@ -86,10 +83,8 @@ pub(crate) fn check_owner<K: Object>(
 
 /// Converts an error, and adds the remedy if retrying will not help.
 fn to_step_error<K: Object>(verb: &str, name: &str, error: kube::Error) -> StepError {
-    let action = format!("{verb} {} {name}", K::kind(&()));
     if let kube::Error::Api(status) = &error
-        && let Some(refusal) =
-            StepRefusal::from_api(action.trim_end(), status.code, &status.message)
+        && let Some(refusal) = StepRefusal::from_api(verb, &K::kind(&()), name, status)
     {
         return StepError::Refused(refusal);
     }
@@ -123,12 +118,8 @@ impl Api {
     }
 
     async fn list_with<K: Object>(&self, params: &ListParams) -> Result<Vec<K>, StepError> {
-        Ok(self
-            .typed_api()
-            .list(params)
-            .await
-            .map_err(|error| to_step_error::<K>("list", "objects", error))?
-            .items)
+        let result = self.typed_api::<K>().list(params).await;
+        result.map(|list| list.items).map_err(|error| to_step_error::<K>("list", "objects", error))
     }
 
     /// Creates an object, unless its cluster already has one with that name.
@@ -139,7 +130,7 @@ impl Api {
         };
 
         // Look for an existing object after any error, because quotas are checked before names.
-        match (self.get::<K>(&name).await, object.labels().get(&cluster_key())) {
+        match (self.get::<K>(&name).await, object.labels().get(CLUSTER_KEY)) {
             (Ok(Some(existing)), Some(cluster)) => check_owner(&existing, cluster, false),
             (Ok(_), _) if has_status(&error, CONFLICT) => Ok(()),
             (Err(read_error), _) if has_status(&error, CONFLICT) => Err(read_error),
@@ -180,22 +171,13 @@ impl Api {
         result.map(drop).map_err(|error| to_step_error::<K>("update", &object.name_any(), error))
     }
 
-    /// Deletes exactly this object, and not another one with the same name.
-    pub(crate) async fn delete<K: Object>(&self, object: &K) -> Result<(), StepError> {
-        self.delete_version(object, None).await
-    }
-
     /// Deletes exactly this object, unless it has been changed since it was read.
     pub(crate) async fn delete_if_unchanged<K: Object>(&self, object: &K) -> Result<(), StepError> {
-        self.delete_version(object, object.resource_version()).await
-    }
-
-    async fn delete_version<K: Object>(
-        &self,
-        object: &K,
-        resource_version: Option<String>,
-    ) -> Result<(), StepError> {
-        let preconditions = Preconditions { uid: object.uid(), resource_version };
+        if object.meta().deletion_timestamp.is_some() {
+            return Ok(());
+        }
+        let preconditions =
+            Preconditions { uid: object.uid(), resource_version: object.resource_version() };
         let params =
             DeleteParams { preconditions: Some(preconditions), ..DeleteParams::background() };
         match self.typed_api::<K>().delete(&object.name_any(), &params).await {

@@ -9,7 +9,7 @@
 //! Invariant: once the secret has a certificate for a server, its new pods use it. Issuing one is
 //! therefore always safe, and is the way back to images that do not support tokens.
 
-use crate::api::{Api, StepError, check_owner, cluster_key};
+use crate::api::{Api, CLUSTER_KEY, StepError, check_owner};
 use crate::objects::{Objects, token_key, uses_tokens};
 use crate::plan::Record;
 use crate::resource::GROUP;
@@ -17,7 +17,7 @@ use crate::servers::Servers;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
-use kv_cluster::certificates::{Holder, current_year, make, renew};
+use kv_cluster::certificates::{Holder, current_year, keep_current, make, renew};
 use kv_cluster::{Files, Tls};
 use raftlab_types::Server;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,34 +71,54 @@ pub(crate) async fn prepare(
     let annotations = secret.metadata.annotations.get_or_insert_default();
     let needs_renewal = !existing.is_empty()
         && expected_annotations.iter().any(|(key, value)| annotations.get(key) != Some(value));
+    let refuse = |error| explain_error(objects, &error);
     if missing.is_empty() && !needs_renewal {
-        return load_own_certificate(cached, &secret);
+        return load_own_certificate(cached, &secret).map_err(refuse);
     }
 
     // Issue the certificates in a temporary directory, which also holds the authority's key.
-    let folder = temp_dir()?;
+    let folder = tempfile::tempdir().map_err(refuse)?;
     let path = folder.path();
-    let new_authority = || {
-        // Without holders, this creates only the authority's files.
-        make(path, &[], year)?;
-        read_files(path)
-    };
-    let authority = get_or_create(api, objects, "authority", new_authority).await?;
-    let authority = authority.data.unwrap_or_default();
-    write_files(path, &authority)?;
-    write_files(path, contents)?;
+    let authority = get_or_create(api, objects, "authority", || authority_for(contents)).await?;
+    let mut files = authority.data.unwrap_or_default();
+    files.append(contents);
+    write_files(path, &files).map_err(refuse)?;
+    // This also extends the authority's own certificate.
+    keep_current(path, &missing, year).map_err(refuse)?;
     if needs_renewal {
-        renew(path, &existing, year).map_err(StepError::from_certificate_io)?;
+        renew(path, &existing, year).map_err(refuse)?;
     }
-    make(path, &missing, year).map_err(StepError::from_certificate_io)?;
 
     // Store everything except that key. If another operator has changed the secret, this fails and
     // is retried.
-    *contents = read_files(path).map_err(StepError::from_certificate_io)?;
+    *contents = read_files(path).map_err(refuse)?;
     contents.remove("ca-key.pem");
     annotations.extend(expected_annotations);
     let secret = api.replace(&secret).await?;
-    load_own_certificate(None, &secret)
+    load_own_certificate(None, &secret).map_err(refuse)
+}
+
+/// Returns the files of the authority that these certificates trust, or of a new one if they trust
+/// none yet.
+fn authority_for(certificates: &SecretData) -> io::Result<SecretData> {
+    let mut files = certificates.clone();
+    files.retain(|file, _| file == "ca.pem" || file == "ca-key.pem");
+    let folder = tempfile::tempdir()?;
+    write_files(folder.path(), &files)?;
+    make(folder.path(), &[], current_year())?;
+    read_files(folder.path())
+}
+
+fn explain_error(objects: &Objects<'_>, error: &io::Error) -> StepError {
+    // Leave out the temporary directory. Its name would make this a new problem in every round.
+    let cause = error.to_string();
+    let words: Vec<_> = cause.split(' ').filter_map(|word| word.rsplit('/').next()).collect();
+    StepError::refused(format!(
+        "Cannot prepare the certificates: {}. If the secret {name}-authority or \
+         {name}-certificates was changed or deleted, restore it",
+        words.join(" "),
+        name = objects.name()
+    ))
 }
 
 /// Returns the servers that join with a token instead of a certificate from the secret.
@@ -186,14 +206,14 @@ async fn get_or_create(
         let is_legacy =
             files.is_empty() || files == ["ca-key.pem", "ca.pem"] || files.contains(&"kv-key.pem");
         check_owner(&secret, &objects.name(), is_legacy)?;
-        if secret.labels().contains_key(&cluster_key()) {
+        if secret.labels().contains_key(CLUSTER_KEY) {
             return Ok(secret);
         }
-        secret.labels_mut().insert(cluster_key(), objects.name());
+        secret.labels_mut().insert(CLUSTER_KEY.to_owned(), objects.name());
         return api.replace(&secret).await;
     }
 
-    let data = Some(contents().map_err(StepError::from_certificate_io)?);
+    let data = Some(contents().map_err(|error| explain_error(objects, &error))?);
     let secret = Secret { metadata, data, ..Secret::default() };
     api.create(&secret).await?;
     api.get(name).await?.ok_or_else(|| {
@@ -202,17 +222,14 @@ async fn get_or_create(
 }
 
 /// Loads the operator's own certificate from the secret, unless `cached` is from the same version.
-fn load_own_certificate(
-    cached: Option<Certificates>,
-    secret: &Secret,
-) -> Result<Certificates, StepError> {
+fn load_own_certificate(cached: Option<Certificates>, secret: &Secret) -> io::Result<Certificates> {
     let version = secret.metadata.resource_version.clone();
     if let Some(cached) = cached
         && cached.version == version
     {
         return Ok(cached);
     }
-    let folder = temp_dir()?;
+    let folder = tempfile::tempdir()?;
     let mut operator_files = secret.data.clone().unwrap_or_default();
     operator_files
         .retain(|file, _| ["ca.pem", "root.pem", "root-key.pem"].contains(&file.as_str()));
@@ -223,19 +240,13 @@ fn load_own_certificate(
         certificate: file("root.pem"),
         key: file("root-key.pem"),
     };
-    let tls = Tls::open(files).map_err(|error| StepError::Transient(error.to_string()))?;
+    let tls = Tls::open(files).map_err(io::Error::other)?;
     Ok(Certificates { _folder: folder, version, tls })
 }
 
-fn temp_dir() -> Result<TempDir, StepError> {
-    tempfile::tempdir().map_err(StepError::from_certificate_io)
-}
-
-fn write_files(folder: &Path, contents: &SecretData) -> Result<(), StepError> {
+fn write_files(folder: &Path, contents: &SecretData) -> io::Result<()> {
     for (name, ByteString(bytes)) in contents {
-        let mut file =
-            labrpc::private::create(&folder.join(name)).map_err(StepError::from_certificate_io)?;
-        file.write_all(bytes).map_err(StepError::from_certificate_io)?;
+        labrpc::private::create(&folder.join(name))?.write_all(bytes)?;
     }
     Ok(())
 }

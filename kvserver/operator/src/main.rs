@@ -6,7 +6,8 @@ use operator::{Api, run};
 use std::process::ExitCode;
 use tokio::task::LocalSet;
 
-fn main() -> ExitCode {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
     tracing_subscriber::fmt().with_target(false).with_ansi(false).init();
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [] => {}
@@ -19,21 +20,15 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     }
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            tracing::error!("cannot start the runtime: {error}");
-            return ExitCode::FAILURE;
-        }
-    };
-    let result = LocalSet::new().block_on(&runtime, async {
+    let tasks = LocalSet::new();
+    let operator = tasks.run_until(async {
         let config = Config::infer().await?;
         let namespace = config.default_namespace.clone();
         let client = Client::try_from(config)?;
         tracing::info!("managing the clusters in namespace {namespace}");
         anyhow::Ok(run(Api::new(client, namespace)).await?)
     });
-    match result {
+    match operator.await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // These messages already include their causes.

@@ -5,7 +5,7 @@
 
 mod pods;
 
-use crate::api::cluster_key;
+use crate::api::CLUSTER_KEY;
 use crate::plan::Template;
 use crate::resource::{GROUP, RaftCluster, is_lesson_mode};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
@@ -31,26 +31,17 @@ const USER_ID: i64 = 65_532;
 /// The directory where a pod's certificates are mounted.
 const CERTIFICATES_DIR: &str = "/certificates";
 
-/// Returns the key of the annotation that holds a pod's template.
-fn template_key() -> String {
-    format!("{GROUP}/template")
-}
+/// The annotation that holds a pod's template.
+const TEMPLATE_KEY: &str = "raftlab.io/template";
 
-/// Returns the key of the annotation that holds the storage that a volume was created for.
-fn storage_key() -> String {
-    format!("{GROUP}/storage")
-}
+/// The annotation that holds the storage that a volume was created for.
+const STORAGE_KEY: &str = "raftlab.io/storage";
 
-/// Returns the key of the label that holds a pod's role: `server`, or `task` if it runs to
-/// completion.
-pub(crate) fn role_key() -> String {
-    format!("{GROUP}/role")
-}
+/// The label that holds a pod's role: `server`, or `task` if it runs to completion.
+pub(crate) const ROLE_KEY: &str = "raftlab.io/role";
 
-/// Returns the key of the label that says which server a pod or volume belongs to.
-pub(crate) fn server_key() -> String {
-    format!("{GROUP}/server")
-}
+/// The label that says which server a pod or volume belongs to.
+pub(crate) const SERVER_KEY: &str = "raftlab.io/server";
 
 /// Returns the name of the server binary.
 fn program() -> &'static str {
@@ -88,7 +79,7 @@ impl TemplateSettings {
 
 /// Returns the template from which a server's pod was created. It reverses [`join_template`].
 pub(crate) fn template_of(pod: &Pod) -> Template {
-    let text = pod.annotations().get(&template_key());
+    let text = pod.annotations().get(TEMPLATE_KEY);
     let mut fields: BTreeMap<String, Value> =
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     let image =
@@ -125,7 +116,7 @@ pub(crate) fn claim_phase(claim: &PersistentVolumeClaim) -> Option<&str> {
 }
 
 /// Converts JSON to a Kubernetes object.
-fn from_json<T: DeserializeOwned>(json: Value) -> T {
+pub(crate) fn from_json<T: DeserializeOwned>(json: Value) -> T {
     serde_json::from_value(json).expect("the JSON matches the Kubernetes schema")
 }
 
@@ -166,7 +157,7 @@ impl<'a> Objects<'a> {
 
     /// Returns the selector for all objects of the cluster.
     pub(crate) fn selector(&self) -> String {
-        format!("{}={}", cluster_key(), self.name())
+        format!("{CLUSTER_KEY}={}", self.name())
     }
 
     /// Returns the desired template.
@@ -191,9 +182,9 @@ impl<'a> Objects<'a> {
     }
 
     fn labels(&self, server: Option<Server>) -> Value {
-        let mut labels = json!({ cluster_key(): self.name() });
+        let mut labels = json!({ CLUSTER_KEY: self.name() });
         if let Some(server) = server {
-            labels[server_key()] = server.to_string().into();
+            labels[SERVER_KEY] = server.to_string().into();
         }
         labels
     }
@@ -226,7 +217,7 @@ impl<'a> Objects<'a> {
     pub(crate) fn is_outdated(&self, claim: &PersistentVolumeClaim) -> bool {
         let storage = &self.resource.spec.storage;
         // The claim's own fields do not show this, because Kubernetes fills in the default class.
-        let storage_changed = match claim.annotations().get(&storage_key()) {
+        let storage_changed = match claim.annotations().get(STORAGE_KEY) {
             Some(requested) => serde_json::from_str(requested).ok().as_ref() != Some(storage),
             // Without the annotation, only a class that the spec names can be compared.
             None => {
@@ -246,7 +237,7 @@ impl<'a> Objects<'a> {
             "metadata": {
                 "name": name,
                 "labels": self.labels(server),
-                "annotations": { storage_key(): json!(storage).to_string() },
+                "annotations": { STORAGE_KEY: json!(storage).to_string() },
             },
             "spec": {
                 "accessModes": ["ReadWriteOnce"],
@@ -280,7 +271,7 @@ impl<'a> Objects<'a> {
         json!({
             "metadata": { "name": name, "labels": self.labels(None), "ownerReferences": self.owner() },
             "spec": {
-                "selector": { cluster_key(): self.name(), role_key(): "server" },
+                "selector": { CLUSTER_KEY: self.name(), ROLE_KEY: "server" },
                 "ports": [{ "name": "cluster", "port": PORT }, { "name": "http", "port": HTTP_PORT }],
             },
         })
@@ -292,7 +283,7 @@ impl<'a> Objects<'a> {
             "metadata": { "name": self.name(), "labels": self.labels(None), "ownerReferences": self.owner() },
             "spec": {
                 "maxUnavailable": 1,
-                "selector": { "matchLabels": { cluster_key(): self.name(), role_key(): "server" } },
+                "selector": { "matchLabels": { CLUSTER_KEY: self.name(), ROLE_KEY: "server" } },
             },
         }))
     }

@@ -2,7 +2,7 @@
 
 use crate::api::{Api, StepError, check_owner};
 use crate::certificates::{self, Certificates};
-use crate::objects::{Objects, PORT, claim_phase, is_unused, role_key, server_key, template_of};
+use crate::objects::{Objects, PORT, ROLE_KEY, SERVER_KEY, claim_phase, is_unused, template_of};
 use crate::plan::{Failure, ObservedState, Record, Task, Volume};
 use crate::refusal::{StepRefusal, failure};
 use crate::servers::Servers;
@@ -20,16 +20,9 @@ pub(crate) struct Observation {
     pub(crate) volumes: BTreeMap<Server, PersistentVolumeClaim>,
     pub(crate) pods: BTreeMap<Server, Pod>,
     pub(crate) servers: Servers,
-    /// The pods that take the backup before an image change, in the order they are tried.
-    pub(crate) backups: [Option<Pod>; 2],
     /// The volume for backups.
     pub(crate) backup_volume: Option<PersistentVolumeClaim>,
-    /// The pod that checks the desired image.
-    pub(crate) image_check: Option<Pod>,
-    /// The pod that creates a new cluster from one volume.
-    pub(crate) recovery: Option<Pod>,
-    /// Finished task pods that are no longer needed.
-    pub(crate) finished_tasks: Vec<Pod>,
+    pub(crate) tasks: TaskPods,
 }
 
 /// The key of the record in its config map.
@@ -63,18 +56,20 @@ fn parse_record(
     };
     serde_json::from_str(text).map(Some).map_err(|error| {
         let name = objects.record_name();
-        StepError::Refused(StepRefusal::general(format!(
-            "Cannot parse the config map {name}: {error}. Restore it"
-        )))
+        StepError::refused(format!("Cannot parse the config map {name}: {error}. Restore it"))
     })
 }
 
-/// The pods that run to completion. The fields are those of [`Observation`].
-struct TaskPods {
-    backups: [Option<Pod>; 2],
-    image_check: Option<Pod>,
-    recovery: Option<Pod>,
-    finished_tasks: Vec<Pod>,
+/// The pods that run to completion.
+pub(crate) struct TaskPods {
+    /// The pods that take the backup before an image change, in the order they are tried.
+    pub(crate) backups: [Option<Pod>; 2],
+    /// The pod that checks the desired image.
+    pub(crate) image_check: Option<Pod>,
+    /// The pod that creates a new cluster from one volume.
+    pub(crate) recovery: Option<Pod>,
+    /// The pods that are no longer needed.
+    pub(crate) finished: Vec<Pod>,
 }
 
 impl TaskPods {
@@ -90,14 +85,14 @@ impl TaskPods {
 
         let current = backups.iter().flatten().chain(&image_check).chain(&recovery);
         let current_names: Vec<String> = current.map(ResourceExt::name_any).collect();
-        let mut finished_tasks = Vec::new();
+        let mut finished = Vec::new();
         for pod in pods {
-            let is_task = pod.labels().get(&role_key()).is_some_and(|role| role == "task");
+            let is_task = pod.labels().get(ROLE_KEY).is_some_and(|role| role == "task");
             if is_task && !current_names.contains(&pod.name_any()) {
-                finished_tasks.push(pod.clone());
+                finished.push(pod.clone());
             }
         }
-        TaskPods { backups, image_check, recovery, finished_tasks }
+        TaskPods { backups, image_check, recovery, finished }
     }
 }
 
@@ -116,9 +111,8 @@ impl Observation {
             claims.iter().find(|claim| claim.name_any() == objects.backup_volume_name()).cloned();
         let volumes = by_server(claims);
         let all_pods: Vec<Pod> = api.list(&objects.selector()).await?;
-        let TaskPods { backups, image_check, recovery, finished_tasks } =
-            TaskPods::find(&all_pods, objects, record.as_ref());
-        let recovered = recovery.as_ref().is_some_and(|pod| phase(pod) == "Succeeded");
+        let tasks = TaskPods::find(&all_pods, objects, record.as_ref());
+        let recovered = tasks.recovery.as_ref().is_some_and(|pod| phase(pod) == "Succeeded");
         let pods = by_server(all_pods);
 
         // Ask the servers that are running for their status.
@@ -147,25 +141,23 @@ impl Observation {
             pods: observed_pods,
             cluster: servers.cluster_state(),
             refused_pods: Default::default(),
-            image_check: match &image_check {
+            image_check: match &tasks.image_check {
                 Some(pod) if failure(pod) == Some(Failure::Image) => Task::Failed,
-                _ => task_state(std::slice::from_ref(&image_check)),
+                _ => task_state(std::slice::from_ref(&tasks.image_check)),
             },
-            backup: task_state(&backups),
+            backup: task_state(&tasks.backups),
             recovered,
         };
+        let name = objects.name();
         Ok(Observation {
+            name,
             observed,
             record: map,
             volumes,
             pods,
             servers,
-            backups,
             backup_volume,
-            image_check,
-            recovery,
-            finished_tasks,
-            name: objects.name(),
+            tasks,
         })
     }
 
@@ -186,9 +178,9 @@ impl Observation {
 
         // Check the pods. Skip backups that have started: a failed one is retried with another
         // command, and is reported separately.
-        let backups = self.backups.iter().flatten().filter(|pod| phase(pod) == "Pending");
-        let mut pods =
-            self.pods.values().chain(&self.image_check).chain(backups).chain(&self.recovery);
+        let TaskPods { backups, image_check, recovery, .. } = &self.tasks;
+        let backups = backups.iter().flatten().filter(|pod| phase(pod) == "Pending");
+        let mut pods = self.pods.values().chain(image_check).chain(backups).chain(recovery);
         Ok(pods.find_map(StepRefusal::from_pod))
     }
 }
@@ -230,7 +222,7 @@ fn address(pod: &Pod) -> Option<String> {
 fn by_server<K: Resource>(objects: Vec<K>) -> BTreeMap<Server, K> {
     let mut by_server = BTreeMap::new();
     for object in objects {
-        if let Some(label) = object.labels().get(&server_key())
+        if let Some(label) = object.labels().get(SERVER_KEY)
             && let Ok(server) = label.parse()
         {
             by_server.insert(server, object);

@@ -4,90 +4,133 @@
 //! text. An unknown text is still reported, with a general remedy.
 
 use crate::plan::Failure;
-use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Event, Pod};
+use k8s_openapi::Resource;
+use k8s_openapi::api::core::v1::{
+    ContainerState, ContainerStateTerminated, Event, PersistentVolumeClaim, Pod,
+};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use std::fmt;
+use kube::core::Status;
 
 /// A problem that only a user can solve.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
 pub struct StepRefusal {
     /// The reason of the `Refused` condition and of the event.
-    pub reason: &'static str,
+    pub(crate) reason: Reason,
     /// What failed, why, and what to do.
     pub message: String,
 }
 
-impl fmt::Display for StepRefusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
+/// The kinds of refusals. The manual explains them, and scripts match their names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reason {
+    QuotaExceeded,
+    ResourcesRequired,
+    PodSecurity,
+    AdmissionDenied,
+    Forbidden,
+    InvalidStorage,
+    InvalidPod,
+    InvalidSpec,
+    StorageClassNotFound,
+    ProvisioningFailed,
+    Unschedulable,
+    Crashing,
+    ImageUnusable,
+    NameTaken,
+    CannotBeDone,
 }
 
-/// The reason for exceeding a quota.
-pub(crate) const QUOTA_EXCEEDED: &str = "QuotaExceeded";
-/// The reason for an object that belongs to somebody else.
-pub(crate) const NAME_TAKEN: &str = "NameTaken";
+/// Why the API server has rejected a request.
+#[derive(Clone, Copy)]
+enum Rejection {
+    Temporary,
+    OverQuota,
+    MissingResources,
+    PodSecurity,
+    Role,
+    Policy,
+    Other,
+}
+
+/// How the text of each rejection starts. The rest may contain names and messages that users chose.
+const PREFIXES: [(&str, Rejection); 8] = [
+    // A new quota soon gets its status, and a terminating namespace takes the cluster with it.
+    ("status unknown for quota", Rejection::Temporary),
+    ("unable to create new content in namespace", Rejection::Temporary),
+    ("exceeded quota", Rejection::OverQuota),
+    ("failed quota", Rejection::MissingResources),
+    ("violates PodSecurity", Rejection::PodSecurity),
+    ("User \"", Rejection::Role),
+    ("admission webhook", Rejection::Policy),
+    ("ValidatingAdmissionPolicy", Rejection::Policy),
+];
+
+impl Rejection {
+    /// Returns the rejection and its text, without the object's name that usually precedes it.
+    fn parse(status: &Status) -> (Rejection, &str) {
+        let text = status.message.as_str();
+        let cause = text.split_once(": ").map_or(text, |(_, cause)| cause);
+        for part in [text, cause] {
+            if let Some((_, known)) = PREFIXES.iter().find(|(start, _)| part.starts_with(start)) {
+                return (*known, part);
+            }
+        }
+        match status.code {
+            400 | 403 | 422 => (Rejection::Other, cause),
+            _ => (Rejection::Temporary, cause),
+        }
+    }
+}
 
 impl StepRefusal {
     /// Returns a refusal by the operator or the servers.
     pub(crate) fn general(message: String) -> StepRefusal {
-        StepRefusal { reason: "CannotBeDone", message }
+        StepRefusal { reason: Reason::CannotBeDone, message }
     }
 
-    /// Explains an error from the API server, unless it is temporary. `action` is, for example,
-    /// "create Pod kv-s1".
-    pub(crate) fn from_api(action: &str, code: u16, text: &str) -> Option<StepRefusal> {
-        let contains = |substring: &str| text.contains(substring);
-        let is_volume = action.contains("PersistentVolumeClaim");
-        let (reason, remedy) = match code {
-            // Neither needs a user: a new quota soon gets its status, and a terminating namespace
-            // takes the cluster with it.
-            403 if contains("status unknown for quota") || contains("being terminated") => {
-                return None;
+    /// Explains an error from the API server about an object, unless it is temporary.
+    pub(crate) fn from_api(verb: &str, kind: &str, name: &str, status: &Status) -> Option<Self> {
+        let (rejection, cause) = Rejection::parse(status);
+        // A quota limits either an amount or the number of objects.
+        let is_amount = ["cpu=", "memory=", "storage="].iter().any(|name| cause.contains(name));
+        let (reason, remedy) = match (rejection, kind) {
+            (Rejection::Temporary, _) => return None,
+            (Rejection::OverQuota, PersistentVolumeClaim::KIND) if is_amount => {
+                (Reason::QuotaExceeded, "Raise the namespace's quota, or lower spec.storage.size")
             }
-            403 if contains("exceeded quota") && contains("storage=") => {
-                (QUOTA_EXCEEDED, "Raise the namespace's quota, or lower spec.storage.size")
+            (Rejection::OverQuota, Pod::KIND) if is_amount => {
+                (Reason::QuotaExceeded, "Raise the namespace's quota, or lower spec.resources")
             }
-            403 if contains("exceeded quota") && (contains("cpu=") || contains("memory=")) => {
-                (QUOTA_EXCEEDED, "Raise the namespace's quota, or lower spec.resources")
+            (Rejection::OverQuota, _) => (Reason::QuotaExceeded, "Raise the namespace's quota"),
+            (Rejection::MissingResources, _) => {
+                (Reason::ResourcesRequired, "Set these values in spec.resources")
             }
-            403 if contains("exceeded quota") => (QUOTA_EXCEEDED, "Raise the namespace's quota"),
-            403 if contains("failed quota") => {
-                ("ResourcesRequired", "Set these values in spec.resources")
-            }
-            403 if contains("PodSecurity") => (
-                "PodSecurity",
+            (Rejection::PodSecurity, _) => (
+                Reason::PodSecurity,
                 "The pods meet the `restricted` profile of Kubernetes 1.34; enforce that version",
             ),
-            403 if contains(" cannot ") && contains(" resource ") => (
-                "Forbidden",
+            (Rejection::Role, _) => (
+                Reason::Forbidden,
                 "Apply the manifests of this version of the operator, which include its role",
             ),
-            400 | 403 | 422 if contains("webhook") || contains("AdmissionPolicy") => (
-                "AdmissionDenied",
+            (Rejection::Policy, _) => (
+                Reason::AdmissionDenied,
                 "Change the spec to meet that policy, or exempt this cluster from it",
             ),
-            400 | 403 | 422 if is_volume => {
-                ("InvalidStorage", "Correct spec.storage; a valid size is 10Gi")
+            (Rejection::Other, PersistentVolumeClaim::KIND) => {
+                (Reason::InvalidStorage, "Correct spec.storage; a valid size is 10Gi")
             }
-            400 | 403 | 422 if action.contains("Pod ") => {
-                ("InvalidPod", "Correct spec.resources or spec.image")
+            (Rejection::Other, Pod::KIND) => {
+                (Reason::InvalidPod, "Correct spec.resources or spec.image")
             }
-            400 | 403 | 422 => ("Forbidden", "Ask the administrator of the namespace to allow it"),
-            _ => return None,
+            (Rejection::Other, _) => {
+                (Reason::Forbidden, "Ask the administrator of the namespace to allow it")
+            }
         };
-        // The API server repeats the object's name before the cause.
-        let markers =
-            ["is forbidden: ", "is invalid: ", "cannot be handled as a PersistentVolumeClaim: "];
-        let cause = markers
-            .iter()
-            .find_map(|marker| text.split_once(marker))
-            .map_or(text, |(_, cause)| cause);
-        Some(StepRefusal {
-            reason,
-            message: format!("Cannot {action}: {}. {remedy}", one_line(cause)),
-        })
+        let message = format!("Cannot {verb} {kind} {name}: {}. {remedy}", one_line(cause));
+        Some(StepRefusal { reason, message })
     }
 
     pub(crate) fn name_taken(kind: &str, name: &str, owner: Option<&String>) -> StepRefusal {
@@ -101,7 +144,7 @@ impl StepRefusal {
                  Rename it, or give this cluster another name"
             ),
         };
-        StepRefusal { reason: NAME_TAKEN, message }
+        StepRefusal { reason: Reason::NameTaken, message }
     }
 
     /// Explains why a volume claim is still pending, based on its events.
@@ -115,11 +158,11 @@ impl StepRefusal {
         let (reason, remedy) =
             if cause.contains("storageclass") || cause.contains("no storage class") {
                 (
-                    "StorageClassNotFound",
+                    Reason::StorageClassNotFound,
                     "Set spec.storage.class to one that `kubectl get storageclass` lists",
                 )
             } else {
-                ("ProvisioningFailed", "Provide the storage, or change spec.storage")
+                (Reason::ProvisioningFailed, "Provide the storage, or change spec.storage")
             };
         Some(StepRefusal {
             reason,
@@ -139,7 +182,7 @@ impl StepRefusal {
                 return None;
             }
             Failure::Placement => (
-                "Unschedulable",
+                Reason::Unschedulable,
                 format!(
                     "No node can run {name}: {cause}. Add or uncordon a node, or lower \
                      spec.resources"
@@ -147,14 +190,14 @@ impl StepRefusal {
             ),
             Failure::Image => match missing_program(pod) {
                 Some(program) => (
-                    "ImageUnusable",
+                    Reason::ImageUnusable,
                     format!(
                         "Image {image} does not contain `{program}`. Set spec.image to an image \
                          that does"
                     ),
                 ),
                 None => (
-                    "ImageUnusable",
+                    Reason::ImageUnusable,
                     format!(
                         "Cannot pull image {image}: {cause}. Correct spec.image, or make the image \
                          available"
@@ -162,7 +205,7 @@ impl StepRefusal {
                 ),
             },
             Failure::Crash => (
-                "Crashing",
+                Reason::Crashing,
                 format!(
                     "{name} exits with image {image}: {cause}. See `kubectl logs {name}`; if a \
                      change to the spec caused this, undo it"

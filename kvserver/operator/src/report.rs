@@ -2,7 +2,7 @@
 
 use crate::observation::Observation;
 use crate::plan::{Newcomer, Problem, Record, Stage, Step, WaitReason};
-use crate::refusal::{StepRefusal, pod_problem};
+use crate::refusal::{Reason, StepRefusal, pod_problem};
 use crate::resource::{GROUP, RaftCluster};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Resource, ResourceExt};
@@ -67,23 +67,19 @@ pub(crate) fn messages_before(step: &Step, observation: &Observation) -> Vec<Ste
             );
             StepMessage::new(NO_STEP, text)
         }
-        Step::CheckImage => StepMessage::new("CheckImage", "Checking the new image".to_owned()),
+        Step::CheckImage => wait_message(&WaitReason::ImageCheck, observation),
         Step::Backup => StepMessage::new(
             "Backup",
             "Taking a backup before restarting the first server".to_owned(),
         ),
         Step::Recover(server) => {
-            let details = pod_details(observation.recovery.as_ref());
+            let details = pod_details(observation.tasks.recovery.as_ref());
             StepMessage::new(
                 "Recover",
                 format!("Creating a new cluster from {server}'s volume{details}"),
             )
         }
-        Step::Wait(wait_reason) => {
-            let mut message = wait_message(wait_reason, record);
-            message.text += &wait_details(wait_reason, observation);
-            message
-        }
+        Step::Wait(wait_reason) => wait_message(wait_reason, observation),
         Step::Stop(problem) => {
             StepMessage::new(NO_STEP, explain_problem(problem, observation).message)
         }
@@ -108,10 +104,7 @@ fn stop_message(server: Server, observation: &Observation) -> StepMessage {
     if is_voter(server, observation) {
         StepMessage::new("Restart", format!("Restarting {server} to apply changes"))
     } else {
-        StepMessage::new(
-            NO_STEP,
-            format!("Stopping {server}, which is not a member of the cluster"),
-        )
+        StepMessage::new(NO_STEP, format!("Stopping {server}"))
     }
 }
 
@@ -192,42 +185,32 @@ fn template_change_messages(old_record: &Record, new_record: &Record) -> Vec<Ste
     messages
 }
 
-fn wait_message(wait_reason: &WaitReason, record: Option<&Record>) -> StepMessage {
-    match wait_reason {
+fn wait_message(wait_reason: &WaitReason, observation: &Observation) -> StepMessage {
+    let record = observation.observed.record.as_ref();
+    let (step_name, text) = match wait_reason {
         WaitReason::Volume(server) => {
-            StepMessage::new(NO_STEP, format!("Waiting for {server}'s volume to be deleted"))
+            (NO_STEP, format!("Waiting for {server}'s volume to be deleted"))
         }
-        WaitReason::Pod(server) => {
-            StepMessage::new(NO_STEP, format!("Waiting for {server} to stop"))
+        WaitReason::Pod(server) => (NO_STEP, format!("Waiting for {server} to stop")),
+        WaitReason::Starting(server) => {
+            (startup_step_name(*server, record), format!("Waiting for {server} to become ready"))
         }
-        WaitReason::Starting(server) => StepMessage::new(
-            startup_step_name(*server, record),
-            format!("Waiting for {server} to become ready"),
-        ),
         WaitReason::CatchingUp(server) => {
-            StepMessage::new("CatchUp", format!("{server} is catching up and cannot vote yet"))
+            ("CatchUp", format!("{server} is catching up and cannot vote yet"))
         }
-        WaitReason::Change => {
-            StepMessage::new("EnterJoint", "A membership change is in progress".to_owned())
-        }
-        WaitReason::Leader => {
-            StepMessage::new(NO_STEP, "Waiting for the servers to elect a leader".to_owned())
-        }
-        WaitReason::ImageCheck => {
-            StepMessage::new("CheckImage", "Checking the new image".to_owned())
-        }
-        WaitReason::Backup => StepMessage::new("Backup", "A backup is in progress".to_owned()),
-    }
-}
+        WaitReason::Change => ("EnterJoint", "A membership change is in progress".to_owned()),
+        WaitReason::Leader => (NO_STEP, "Waiting for the servers to elect a leader".to_owned()),
+        WaitReason::ImageCheck => ("CheckImage", "Checking the new image".to_owned()),
+        WaitReason::Backup => ("Backup", "A backup is in progress".to_owned()),
+    };
 
-/// Returns why an operation has not finished, if Kubernetes or the server itself reports a reason.
-fn wait_details(wait_reason: &WaitReason, observation: &Observation) -> String {
+    // Add why the operation has not finished, if Kubernetes or the server itself reports a reason.
     let pod = match wait_reason {
         WaitReason::Starting(server) | WaitReason::Pod(server) => observation.pods.get(server),
-        WaitReason::Backup => observation.backups.iter().flatten().last(),
+        WaitReason::Backup => observation.tasks.backups.iter().flatten().last(),
         _ => None,
     };
-    pod_details(pod)
+    StepMessage::new(step_name, text + &pod_details(pod))
 }
 
 /// Returns a pod's problem as the end of a message; empty if there is none.
@@ -241,7 +224,9 @@ fn pod_details(pod: Option<&Pod>) -> String {
 /// Returns why the operator has stopped, and what to do.
 pub(crate) fn explain_problem(problem: &Problem, observation: &Observation) -> StepRefusal {
     let message = match problem {
-        Problem::ImageUnusable => return explain_unusable_image(observation.image_check.as_ref()),
+        Problem::ImageUnusable => {
+            return explain_unusable_image(observation.tasks.image_check.as_ref());
+        }
         Problem::NoServers => "spec.replicas must be at least 1. Nothing was changed".to_owned(),
         Problem::NoRecord => {
             "The config map that records the servers is missing, but their volumes still exist. \
@@ -259,21 +244,28 @@ pub(crate) fn explain_problem(problem: &Problem, observation: &Observation) -> S
         }
         Problem::MajorityLost(survivors) => format!(
             "A majority of the volumes is permanently lost, so the cluster cannot write. The \
-             volumes of {} remain. To create a new cluster from one of them, run the following \
-             command; writes that only the lost servers confirmed cannot be recovered: kubectl \
+             volumes of {} remain. To create a new cluster from one of them, remove any earlier \
+             spec.recoverFrom, wait a few seconds, and run the following command; writes that \
+             only the lost servers confirmed cannot be recovered: kubectl \
              patch {} {} --type merge --patch '{{\"spec\":{{\"recoverFrom\":\"{}\"}}}}'",
             format_servers(survivors),
-            RaftCluster::kind(&()).to_lowercase(),
+            <RaftCluster>::kind(&()).to_lowercase(),
             observation.name,
             survivors[0]
         ),
+        Problem::SecondCluster => {
+            "s1 reports that it is the only member, but other servers have volumes. If its files \
+             were erased, delete its volume and its pod. If you removed the others, set \
+             spec.replicas to 1 until the cluster is ready"
+                .to_owned()
+        }
         Problem::NothingToRecover => {
             "spec.recoverFrom applies only if a majority of the volumes are lost, and must name a \
              server whose volume still exists. Remove the field"
                 .to_owned()
         }
         Problem::BackupFailed => {
-            let first_attempt = observation.backups.iter().flatten().next();
+            let first_attempt = observation.tasks.backups.iter().flatten().next();
             let reason = first_attempt.and_then(pod_problem).unwrap_or_default();
             format!(
                 "The backup before the image change failed, so no server was restarted: {reason}. \
@@ -296,5 +288,5 @@ fn explain_unusable_image(check: Option<&Pod>) -> StepRefusal {
     if let Some(pod) = check {
         message += &format!(". To check it again: kubectl delete pod {}", pod.name_any());
     }
-    StepRefusal { reason: "ImageUnusable", message }
+    StepRefusal { reason: Reason::ImageUnusable, message }
 }

@@ -19,7 +19,7 @@ const VERSION: &str = "v1";
 /// A cluster, as Kubernetes stores it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RaftCluster {
+pub struct RaftCluster<SpecType = Spec, StatusType = Status> {
     /// Always `raftlab.io/v1`.
     pub api_version: String,
     /// `RaftCluster`, or `RaftLesson`.
@@ -27,10 +27,10 @@ pub struct RaftCluster {
     /// The metadata.
     pub metadata: ObjectMeta,
     /// The desired state.
-    pub spec: Spec,
+    pub spec: SpecType,
     /// The observed state.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub status: Option<Status>,
+    pub status: Option<StatusType>,
 }
 
 /// The desired state of a cluster.
@@ -180,7 +180,7 @@ pub struct Condition {
     pub last_transition_time: String,
 }
 
-impl Resource for RaftCluster {
+impl<SpecType, StatusType> Resource for RaftCluster<SpecType, StatusType> {
     type DynamicType = ();
     type Scope = NamespaceResourceScope;
 

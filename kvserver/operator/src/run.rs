@@ -50,7 +50,7 @@ pub async fn run(api: Api) -> Result<(), StepError> {
             }
             Err(StepError::Kubernetes(error)) if has_status(&error, NOT_FOUND) => {
                 let message = format!("{error}. Apply all of the operator's manifests");
-                return Err(StepError::Refused(StepRefusal::general(message)));
+                return Err(StepError::refused(message));
             }
             Err(error @ StepError::Refused(_)) => return Err(error),
             Err(error) => tracing::warn!("{error}"),
@@ -112,6 +112,8 @@ async fn manage(api: Api, name: String, uid: String) {
     let mut last_error = None;
     loop {
         let result = match api.get::<StoredCluster>(&name).await {
+            // While finalizers delay the deletion, do not recreate what Kubernetes is removing.
+            Ok(Some(cluster)) if cluster.metadata.deletion_timestamp.is_some() => return,
             Ok(Some(cluster)) if cluster.uid().as_ref() == Some(&uid) => {
                 run_round_or_report(&api, cluster, &mut round_state).await
             }
@@ -156,15 +158,14 @@ async fn run_round_or_report(
 
 fn desired_state(cluster: &RaftCluster, objects: &Objects<'_>) -> Result<DesiredState, StepError> {
     let spec = &cluster.spec;
-    let refuse = |reason| StepError::Refused(StepRefusal::general(reason));
     let recover = match &spec.recover_from {
         Some(server) => Some(server.parse().map_err(|_| {
-            refuse("spec.recoverFrom must be a server ID, for example s1".to_owned())
+            StepError::refused("spec.recoverFrom must be a server ID, for example s1".to_owned())
         })?),
         None => None,
     };
     if let Some(error) = spec.mode_error() {
-        return Err(refuse(error));
+        return Err(StepError::refused(error));
     }
     Ok(DesiredState {
         size: spec.replicas,
@@ -217,20 +218,18 @@ async fn clean_up_tasks(
     objects: &Objects<'_>,
     observation: &Observation,
 ) -> Result<(), StepError> {
-    for pod in &observation.finished_tasks {
-        api.delete(pod).await?;
+    for pod in &observation.tasks.finished {
+        api.delete_if_unchanged(pod).await?;
     }
 
     if let Some(claim) = &observation.backup_volume
         && objects.is_outdated(claim)
     {
         // The pods that wait for the volume would keep it from being deleted.
-        for pod in observation.backups.iter().flatten() {
-            api.delete(pod).await?;
+        for pod in observation.tasks.backups.iter().flatten() {
+            api.delete_if_unchanged(pod).await?;
         }
-        if claim.metadata.deletion_timestamp.is_none() {
-            api.delete_if_unchanged(claim).await?;
-        }
+        api.delete_if_unchanged(claim).await?;
     }
     Ok(())
 }

@@ -2,7 +2,6 @@
 
 use crate::api::StepError;
 use crate::plan::Cluster as ClusterState;
-use crate::refusal::StepRefusal;
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, Options, Tls};
@@ -161,7 +160,7 @@ impl Servers {
 
 fn to_step_error(error: &NodeError) -> StepError {
     match error {
-        NodeError::Invalid(error) => StepError::Refused(StepRefusal::general(error.clone())),
+        NodeError::Invalid(error) => StepError::refused(error.clone()),
         error => StepError::Transient(error.to_string()),
     }
 }

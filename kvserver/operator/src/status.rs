@@ -1,10 +1,10 @@
 //! Writes the resource's status and its events.
 
 use crate::api::{Api, StepError};
-use crate::objects::is_unused;
+use crate::objects::{from_json, is_unused};
 use crate::observation::Observation;
 use crate::plan::{Stage, Step};
-use crate::refusal::StepRefusal;
+use crate::refusal::{Reason, StepRefusal};
 use crate::report::{NO_STEP, StepMessage};
 use crate::resource::{Condition, RaftCluster, SAFE_MODE, Status, is_lesson_mode};
 use crate::stored_cluster::StoredCluster;
@@ -50,8 +50,8 @@ pub(crate) async fn publish(
     }
 
     let has_leader = status.leader != NO_LEADER;
-    let (reason, refusal_message) =
-        refusal.map_or(("CannotBeDone", ""), |refusal| (refusal.reason, &refusal.message));
+    let reason = format!("{:?}", refusal.map_or(Reason::CannotBeDone, |refusal| refusal.reason));
+    let refusal_message = refusal.map_or("", |refusal| &refusal.message);
     let warning = size_warning(resource.spec.replicas).unwrap_or_default();
     let ready = if !has_leader {
         condition(&old, "Ready", Some(false), "Leader", "There is no leader")
@@ -62,7 +62,7 @@ pub(crate) async fn publish(
     };
     status.conditions = vec![
         ready,
-        condition(&old, "Refused", Some(refusal.is_some()), reason, refusal_message),
+        condition(&old, "Refused", Some(refusal.is_some()), &reason, refusal_message),
         condition(&old, "Warning", Some(!warning.is_empty()), "EvenSize", &warning),
     ];
     status.problem = if refusal.is_some() { refusal_message } else { &warning }.to_owned();
@@ -204,10 +204,8 @@ async fn emit(api: &Api, resource: &RaftCluster, kind: &str, reason: &str, messa
         "lastTimestamp": now().to_string(),
         "count": 1,
     });
-    let event: Event =
-        serde_json::from_value(event).expect("the JSON matches the Kubernetes schema");
     // Events are informational, so continue if this fails.
-    if let Err(error) = api.create(&event).await {
+    if let Err(error) = api.create(&from_json::<Event>(event)).await {
         tracing::warn!("{error}");
     }
 }

@@ -1,8 +1,8 @@
 //! The pods of a cluster: its servers, and tasks that run to completion.
 
 use super::{
-    CERTIFICATES_DIR, ETCD_PORT, HEALTH_PORT, HTTP_PORT, Objects, PORT, TemplateSettings, USER_ID,
-    from_json, join_template, program, role_key, template_key, token_key, uses_tokens,
+    CERTIFICATES_DIR, ETCD_PORT, HEALTH_PORT, HTTP_PORT, Objects, PORT, ROLE_KEY, TEMPLATE_KEY,
+    TemplateSettings, USER_ID, from_json, join_template, program, token_key, uses_tokens,
 };
 use crate::plan::{StartMode, Template};
 use k8s_openapi::api::core::v1::Pod;
@@ -69,8 +69,8 @@ impl Objects<'_> {
             settings,
         );
         pod["metadata"]["annotations"] =
-            json!({ template_key(): join_template(template).to_string() });
-        pod["metadata"]["labels"][role_key()] = "server".into();
+            json!({ TEMPLATE_KEY: join_template(template).to_string() });
+        pod["metadata"]["labels"][ROLE_KEY] = "server".into();
 
         let spec = &mut pod["spec"];
         spec["restartPolicy"] = "Always".into();
@@ -190,7 +190,7 @@ impl Objects<'_> {
         let mut pod = self.pod(name, None, &self.template(), "kv", json!([task, file]), settings);
         pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] =
             self.backup_volume_name().into();
-        pod["metadata"]["labels"][role_key()] = "task".into();
+        pod["metadata"]["labels"][ROLE_KEY] = "task".into();
         from_json(pod)
     }
 
@@ -218,7 +218,7 @@ impl Objects<'_> {
         // The resources of an init container do not add to the pod's.
         pod["spec"]["initContainers"] = pod_for(program())["spec"]["containers"].take();
         pod["spec"]["volumes"] = json!([]);
-        pod["metadata"]["labels"][role_key()] = "task".into();
+        pod["metadata"]["labels"][ROLE_KEY] = "task".into();
         from_json(pod)
     }
 
@@ -244,7 +244,7 @@ impl Objects<'_> {
             settings,
         );
         pod["metadata"]["labels"] = self.labels(None);
-        pod["metadata"]["labels"][role_key()] = "task".into();
+        pod["metadata"]["labels"][ROLE_KEY] = "task".into();
         from_json(pod)
     }
 

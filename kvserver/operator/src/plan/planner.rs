@@ -30,12 +30,15 @@ pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
     };
 
     let empty_cluster = Cluster::default();
-    let situation = Situation {
-        observed,
-        desired,
-        record,
-        cluster: observed.cluster.as_ref().unwrap_or(&empty_cluster),
-    };
+    let cluster = observed.cluster.as_ref().unwrap_or(&empty_cluster);
+    let situation = Situation { observed, desired, record, cluster };
+    if situation.may_be_second_cluster() {
+        // Keep the others running, so that they can elect a leader that knows better.
+        let situation = Situation { cluster: &empty_cluster, ..situation };
+        let step = situation.replace_dead_pods().or_else(|| situation.start_servers());
+        return step.unwrap_or(Step::Stop(Problem::SecondCluster));
+    }
+
     // In order of priority: the first that has something to do decides.
     let steps = [
         Situation::adopt_templates,
@@ -57,10 +60,25 @@ pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
 }
 
 impl Situation<'_> {
+    /// Whether the only founder denies that several servers are members, although nobody asked to
+    /// remove them. It creates an empty cluster if its files are erased. A single such server
+    /// proves nothing, because it may be an abandoned newcomer.
+    fn may_be_second_cluster(&self) -> bool {
+        self.record.founders == Server(1)
+            && self.cluster.voters.iter().eq(&[Server(1)])
+            && self.desired.size > 1
+            && self.servers_with_volumes().filter(|server| self.has_left(*server)).count() > 1
+    }
+
     /// Creates the volumes of the initial members, and replaces those that are outdated.
     fn create_volumes(&self) -> Option<Step> {
         if self.record.stage == Stage::Founded {
             return None;
+        }
+        // Until a server starts, the cluster can do without founders that have no volume yet.
+        let needed = self.record.volumes.keys().copied().fold(Server(self.desired.size), Ord::max);
+        if self.record.stage == Stage::Volumes && needed < self.record.founders {
+            return Some(self.write_record(|record| record.founders = needed));
         }
         for founder in self.record.founder_ids() {
             if let Some(step) = self.prepare_founder_volume(founder) {
@@ -144,6 +162,14 @@ impl Situation<'_> {
             }));
         }
 
+        // The volume may be damaged, so the user can still choose another one.
+        if let Some(other) = self.desired.recover
+            && other != server
+            && self.has_volume(other)
+        {
+            return Some(self.record_recovery(other));
+        }
+
         // Stop all servers, and then run the recovery.
         let next_stop = self.observed.pods.keys().find_map(|other| self.stop(*other));
         Some(next_stop.unwrap_or(Step::Recover(server)))
@@ -157,12 +183,12 @@ impl Situation<'_> {
             return None;
         }
 
-        if self.cluster.leader.is_none() && self.is_majority_lost() && self.has_volume(server) {
-            let recovery = Recovery { server, done: false };
-            Some(self.write_record(|record| record.recovery = Some(recovery)))
-        } else {
-            Some(Step::Stop(Problem::NothingToRecover))
-        }
+        let is_needed = self.cluster.leader.is_none() && self.is_majority_lost();
+        (is_needed && self.has_volume(server)).then(|| self.record_recovery(server))
+    }
+
+    fn record_recovery(&self, server: Server) -> Step {
+        self.write_record(|record| record.recovery = Some(Recovery { server, done: false }))
     }
 
     /// Whether so many voters have lost their volumes that the others cannot form a majority.
@@ -198,10 +224,9 @@ impl Situation<'_> {
 
     /// Starts every server that belongs to the cluster and still has its volume.
     fn start_servers(&self) -> Option<Step> {
-        let server = self.record.volumes.keys().copied().find(|server| {
+        let server = self.servers_with_volumes().find(|server| {
             let is_in_cluster = self.cluster.leader.is_none() || !self.has_left(*server);
             is_in_cluster
-                && self.has_volume(*server)
                 && self.pod(*server).is_none()
                 && !self.observed.refused_pods.contains(server)
         })?;
@@ -222,12 +247,14 @@ impl Situation<'_> {
             if self.record.stage == Stage::Servers {
                 return Some(self.write_record(|record| record.stage = Stage::Founded));
             }
-            return None;
+            let is_needless = self.desired.recover.is_some() && self.record.recovery.is_none();
+            return is_needless.then_some(Step::Stop(Problem::NothingToRecover));
         }
 
         let voters = self.voters();
         let lost = self.lost_voters();
-        if self.is_majority_lost() {
+        // Without any volume, no server is left to report the voters.
+        if self.is_majority_lost() || self.servers_with_volumes().next().is_none() {
             let survivors = voters.into_iter().filter(|voter| !lost.contains(voter)).collect();
             return Some(Step::Stop(Problem::MajorityLost(survivors)));
         }

@@ -113,7 +113,7 @@ pub struct ObservedState {
 pub struct Volume {
     /// The UID of the volume.
     pub uid: String,
-    /// Whether it is being deleted.
+    /// Whether it is being deleted, or has lost its storage.
     pub terminating: bool,
     /// Whether it is still waiting for storage of a size or class that is no longer desired. It has
     /// no data, and Kubernetes does not allow changing it.

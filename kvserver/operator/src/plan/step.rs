@@ -92,6 +92,8 @@ pub enum Problem {
     NoIds,
     /// A majority of the volumes have been lost. Contains the remaining servers.
     MajorityLost(Vec<Server>),
+    /// The only initial member may have lost its files and created an empty cluster.
+    SecondCluster,
     /// A recovery was requested, but the majority has not been lost.
     NothingToRecover,
     /// The desired image cannot be pulled, or lacks a program.

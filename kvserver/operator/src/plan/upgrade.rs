@@ -41,10 +41,13 @@ impl Situation<'_> {
             }
             let Some(failure) = self.failure(server) else { continue };
 
-            // A placement failure has nothing to do with the image, so change only the settings.
+            // After a placement failure, change only the settings. But a policy may forbid the
+            // image, if all pods are refused or others already have the new one.
             let old = self.template(server);
             let mut new = self.desired.template.clone();
-            if failure == Failure::Placement {
+            let may_be_forbidden = self.pod(server).is_none()
+                && (self.observed.pods.is_empty() || self.is_in_use(&new.image));
+            if failure == Failure::Placement && !may_be_forbidden {
                 new.image.clone_from(&old.image);
             }
             if new != *old && self.is_change_viable(old, &new) {
@@ -54,8 +57,12 @@ impl Situation<'_> {
         None
     }
 
-    fn servers_with_volumes(&self) -> impl Iterator<Item = Server> {
+    pub(super) fn servers_with_volumes(&self) -> impl Iterator<Item = Server> {
         self.record.volumes.keys().copied().filter(|server| self.has_volume(*server))
+    }
+
+    fn is_in_use(&self, image: &str) -> bool {
+        self.record.templates.values().any(|template| template.image == image)
     }
 
     /// Returns whether there is no leader, and too few servers can run to elect one.
@@ -133,7 +140,7 @@ impl Situation<'_> {
     /// Records a server's new template. Before the first server gets an image, checks it and takes
     /// a backup.
     fn assign(&self, server: Server, template: Template) -> Step {
-        if self.record.templates.values().all(|recorded| recorded.image != template.image) {
+        if !self.is_in_use(&template.image) {
             match self.observed.image_check {
                 Task::None => return Step::CheckImage,
                 Task::Running => return Step::Wait(WaitReason::ImageCheck),

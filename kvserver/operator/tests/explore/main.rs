@@ -4,6 +4,7 @@
 //! may happen arbitrarily late, or never if an operator is killed. From every reachable state, a
 //! single operator must reach the desired state.
 
+mod situations;
 mod world;
 
 use operator::plan::{ObservedState, Step, plan};

@@ -176,13 +176,10 @@ impl Service<Request<Body>> for FakeApi {
                 &body,
             ) {
                 Ok(response) => (StatusCode::OK, response),
-                Err((code, reason)) => {
-                    let text = format!("{} {}: {reason}", head.method, head.uri.path());
-                    (
-                        code,
-                        json!({ "status": "Failure", "code": code.as_u16(), "reason": reason, "message": text }),
-                    )
-                }
+                Err((code, reason)) => (
+                    code,
+                    json!({ "status": "Failure", "code": code.as_u16(), "reason": reason, "message": reason }),
+                ),
             };
             let response =
                 Response::builder().status(code).body(response.to_string().into_bytes().into());

@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod api;
+mod authority;
 mod manifests;
 mod node;
 mod refusals;
@@ -345,6 +346,20 @@ fn lost_node_is_removed_by_the_user() {
         kubernetes.api.lock().remove("pods", "kv-s2");
         kubernetes.wait_for_message("The cluster is up to date").await;
         assert_eq!(kubernetes.servers(), ["s1", "s2", "s3"]);
+    });
+}
+
+#[test]
+fn a_claim_that_has_lost_its_volume_is_deleted() {
+    block_on_local(async {
+        let kubernetes =
+            Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 1 })).await;
+        let mut claim = kubernetes.object("persistentvolumeclaims", "kv-s1");
+        claim["status"] = json!({ "phase": "Lost" });
+        kubernetes.api.lock().put("persistentvolumeclaims", claim);
+        kubernetes.patch("backup", false.into());
+        kubernetes.wait_until_ready().await;
+        assert_eq!(kubernetes.servers(), ["s2"]);
     });
 }
 

@@ -65,6 +65,61 @@ fn each_refusal_is_reported_with_a_hint_until_resolved() {
 }
 
 #[test]
+fn names_and_policy_texts_do_not_change_the_remedy() {
+    let refusals = [
+        (
+            r#"Pod "webhook-s1" is invalid: spec.containers[0].resources.requests: Invalid value"#,
+            "InvalidPod",
+            "Correct spec.resources",
+        ),
+        (
+            r#"pods "kv-s1" is forbidden: exceeded quota: q, requested: requests.ephemeral-storage=2Gi"#,
+            "QuotaExceeded",
+            "lower spec.resources",
+        ),
+        (
+            r#"pods "kv-s1" is forbidden: ValidatingAdmissionPolicy 'p' with binding 'p' denied request: you cannot create a resource here"#,
+            "AdmissionDenied",
+            "meet that policy",
+        ),
+        (
+            r#"admission webhook "guard" denied the request: this is forbidden: violates PodSecurity"#,
+            "AdmissionDenied",
+            "guard",
+        ),
+        (
+            r#"pods is forbidden: User "kv-operator" cannot create resource "pods""#,
+            "Forbidden",
+            "include its role",
+        ),
+    ];
+    for (text, reason, expected) in refusals {
+        block_on_local(async {
+            let kubernetes = Kubernetes::with_cluster(&json!({ "image": "none", "replicas": 1 }));
+            kubernetes.api.lock().refusals.insert(("pods", "kv-s1"), (StatusCode::FORBIDDEN, text));
+            kubernetes.start_operator();
+            kubernetes.wait_for_refusal(reason, expected).await;
+        });
+    }
+}
+
+#[test]
+fn a_resource_that_is_being_deleted_gets_no_new_objects() {
+    block_on_local(async {
+        let kubernetes = Kubernetes::with_cluster(&json!({ "image": "none", "replicas": 1 }));
+        let mut cluster = kubernetes.cluster();
+        cluster["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+        kubernetes.api.lock().put("raftclusters", cluster.clone());
+        cluster["metadata"] = json!({ "name": "other" });
+        kubernetes.api.lock().create("raftclusters", cluster).expect("the name is free");
+
+        kubernetes.start_operator();
+        kubernetes.wait_until("there is a pod", || !kubernetes.servers().is_empty()).await;
+        assert!(kubernetes.api.lock().get("services", "kv").is_none());
+    });
+}
+
+#[test]
 fn foreign_objects_are_reported_and_left_unchanged() {
     block_on_local(async {
         let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 1 }));

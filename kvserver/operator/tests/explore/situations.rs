@@ -1,0 +1,149 @@
+//! Single decisions in situations that the model does not produce.
+
+use operator::plan::{
+    Cluster, DesiredState, ObservedState, Pod, Problem, Record, Recovery, Stage, Step, Task,
+    Template, Volume, plan,
+};
+use raftlab_types::Server;
+
+/// Returns a cluster that has its volumes but no pods, and its spec.
+fn stopped_cluster(size: u8) -> (ObservedState, DesiredState) {
+    let servers = || (1..=size).map(Server);
+    let volume = Volume { uid: String::new(), terminating: false, outdated: false, unused: false };
+    let record = Record {
+        founders: Server(size),
+        stage: Stage::Founded,
+        last_id: Server(size),
+        volumes: servers().map(|server| (server, String::new())).collect(),
+        templates: servers().map(|server| (server, Template::default())).collect(),
+        newcomer: None,
+        recovery: None,
+    };
+    let observed = ObservedState {
+        record: Some(record),
+        volumes: servers().map(|server| (server, volume.clone())).collect(),
+        ..ObservedState::default()
+    };
+    (observed, DesiredState { size, template: Template::default(), backup: true, recover: None })
+}
+
+fn record(observed: &mut ObservedState) -> &mut Record {
+    observed.record.as_mut().expect("there is a record")
+}
+
+/// Checks that the next step starts this server, and executes it.
+#[track_caller]
+fn expect_start(observed: &mut ObservedState, desired: &DesiredState, server: Server) {
+    let step = plan(observed, desired);
+    assert!(matches!(step, Step::CreatePod(started, _) if started == server), "{step:?}");
+    let template = record(observed).templates[&server].clone();
+    let pod = Pod {
+        template,
+        failure: None,
+        running: true,
+        ready: true,
+        terminating: false,
+        finished: false,
+    };
+    observed.pods.insert(server, pod);
+}
+
+/// Checks that the next step writes the record, and executes it.
+#[track_caller]
+fn expect_write(observed: &mut ObservedState, desired: &DesiredState) {
+    match plan(observed, desired) {
+        Step::Write(record) => observed.record = Some(record),
+        step => panic!("{step:?}"),
+    }
+}
+
+fn led_by_s1(size: u8) -> Option<Cluster> {
+    let voters = (1..=size).map(Server).collect();
+    Some(Cluster { leader: Some(Server(1)), voters, ..Cluster::default() })
+}
+
+#[test]
+fn an_erased_founder_does_not_cost_the_others_their_volumes() {
+    for size in [3, 5] {
+        let (mut observed, mut desired) = stopped_cluster(size);
+        record(&mut observed).founders = Server(1);
+        observed.cluster = led_by_s1(1);
+        for server in (1..=size).map(Server) {
+            expect_start(&mut observed, &desired, server);
+        }
+        assert!(matches!(plan(&observed, &desired), Step::Stop(_)));
+
+        desired.size = 1;
+        assert_eq!(plan(&observed, &desired), Step::DeletePod(Server(2)));
+    }
+}
+
+#[test]
+fn the_loss_of_all_volumes_is_reported() {
+    for size in [1, 3] {
+        let (mut observed, desired) = stopped_cluster(size);
+        observed.volumes.clear();
+        assert_eq!(plan(&observed, &desired), Step::Stop(Problem::MajorityLost(Vec::new())));
+    }
+}
+
+#[test]
+fn a_needless_recovery_keeps_no_server_from_starting() {
+    for cluster in [None, led_by_s1(3)] {
+        let (mut observed, mut desired) = stopped_cluster(3);
+        observed.cluster = cluster;
+        desired.recover = Some(Server(1));
+        for server in (1..=3).map(Server) {
+            expect_start(&mut observed, &desired, server);
+        }
+        observed.cluster = led_by_s1(3);
+        assert_eq!(plan(&observed, &desired), Step::Stop(Problem::NothingToRecover));
+    }
+}
+
+#[test]
+fn an_unfinished_recovery_can_use_another_volume() {
+    let (mut observed, mut desired) = stopped_cluster(5);
+    observed.volumes.retain(|server, _| *server <= Server(2));
+    record(&mut observed).recovery = Some(Recovery { server: Server(1), done: false });
+    desired.recover = Some(Server(3));
+    assert_eq!(plan(&observed, &desired), Step::Recover(Server(1)));
+
+    desired.recover = Some(Server(2));
+    expect_write(&mut observed, &desired);
+    assert_eq!(plan(&observed, &desired), Step::Recover(Server(2)));
+}
+
+#[test]
+fn an_image_that_a_policy_refuses_can_be_corrected() {
+    for stage in [Stage::Servers, Stage::Founded] {
+        let (mut observed, mut desired) = stopped_cluster(3);
+        record(&mut observed).stage = stage;
+        observed.refused_pods = (1..=3).map(Server).collect();
+        desired.template.image = "allowed".to_owned();
+        assert_eq!(plan(&observed, &desired), Step::CheckImage);
+
+        observed.image_check = Task::Complete;
+        for server in [Server(1), Server(2)] {
+            expect_write(&mut observed, &desired);
+            observed.refused_pods.remove(&server);
+            expect_start(&mut observed, &desired, server);
+            assert_eq!(observed.pods[&server].template, desired.template);
+        }
+    }
+}
+
+#[test]
+fn a_new_cluster_can_shrink_to_fit_its_quota_of_volumes() {
+    for last_allowed in [Server(3), Server(4)] {
+        let (mut observed, mut desired) = stopped_cluster(5);
+        observed.volumes.retain(|server, _| *server <= last_allowed);
+        record(&mut observed).volumes.retain(|server, _| *server <= last_allowed);
+        record(&mut observed).stage = Stage::Volumes;
+        desired.size = 3;
+        while record(&mut observed).stage == Stage::Volumes {
+            expect_write(&mut observed, &desired);
+        }
+        assert_eq!(record(&mut observed).founders, last_allowed);
+    }
+}
