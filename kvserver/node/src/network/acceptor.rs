@@ -272,10 +272,13 @@ impl Acceptor {
             stream = Box::new(CountingStream { stream, traffic: self.metrics.etcd.peer(server) });
             if let Some(key) = certificate.as_ref().map(PeerCertificate::key) {
                 let admission = self.admission.clone();
-                stream = RevocableStream::wrap(stream, REMOVAL_GRACE, move || {
-                    admission.is_peer(server)
-                        && admission.roster.key(server).is_none_or(|current| current == key)
-                });
+                let is_peer = move || admission.is_peer(server);
+                stream = RevocableStream::wrap(stream, REMOVAL_GRACE, is_peer);
+
+                // A member with a new key must reconnect at once: silence would start an election.
+                let admission = self.admission.clone();
+                let has_key = move || admission.roster.key(server).is_none_or(|known| known == key);
+                stream = RevocableStream::wrap(stream, Duration::ZERO, has_key);
             }
         }
 

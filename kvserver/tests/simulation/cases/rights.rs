@@ -24,6 +24,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connections),
     case!(3, only_the_key_that_a_member_uses_has_its_rights),
     case!(3, a_key_that_is_replaced_without_a_restart_loses_its_rights),
+    case!(3, a_new_key_causes_no_election),
     case!(3, an_unused_certificate_may_only_join),
     case!(3, a_server_that_missed_a_removal_does_not_write_for_the_removed_one),
     case!(3, a_new_server_joins_although_the_leader_that_announced_it_is_gone),
@@ -204,6 +205,22 @@ async fn a_key_that_is_replaced_without_a_restart_loses_its_rights(servers: &Ser
         for client in &clients {
             assert!(put(client).await.is_err(), "the old key of {name} still works");
         }
+    }
+}
+
+async fn a_new_key_causes_no_election(servers: &Servers) {
+    let certificates = start(servers).await;
+    sleep(Duration::from_secs(10)).await;
+    let term = servers.status(1).await.term;
+    // With one follower down, the leader cannot do without any connection to the other.
+    let leader = servers.wait_for_status(|status| status.ready).await.server.0;
+    let follower = leader % 3 + 1;
+    servers.stop(follower % 3 + 1).await;
+    for name in [format!("s{leader}"), format!("s{follower}")] {
+        fs::remove_dir_all(certificates.folder(&name)).expect("the directory can be deleted");
+        certificates.files(&name);
+        sleep(Duration::from_secs(15)).await;
+        assert_eq!(servers.status(leader).await.term, term, "{name}");
     }
 }
 
