@@ -159,7 +159,7 @@ impl Overview {
 
 /// Returns the keys with a prefix, which may be empty.
 pub fn keys_with_prefix(prefix: &[u8]) -> Keys {
-    if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) }
+    Keys::with_prefix(prefix)
 }
 
 /// Returns the simplest description of some keys, as pairs of a JSON field's name and its value.

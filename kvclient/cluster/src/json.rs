@@ -279,7 +279,6 @@ fn keys(
     prefix: Option<String>,
 ) -> Result<Keys, TransactionError> {
     match (&key, &base64, prefix) {
-        (None, None, Some(prefix)) if prefix.is_empty() => Ok(Keys::all()),
         (None, None, Some(prefix)) => Ok(Keys::with_prefix(prefix.as_bytes())),
         (_, _, None) => Ok(Keys::One(bytes("key", key, base64)?)),
         _ => Err(TransactionError::KeyOrPrefix),

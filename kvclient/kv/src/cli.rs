@@ -404,7 +404,8 @@ async fn run_command(
                 .await
         }
         Command::Get { key, json, raw, rev: Some(revision), .. } => {
-            keys::get_at(requester, key, revision, keys::OutputFormat::new(json, raw)).await
+            keys::get_at(requester, key, revision, consistency, keys::OutputFormat::new(json, raw))
+                .await
         }
         Command::Get { key, json, raw, rev: None, .. } => {
             keys::get(requester, key, consistency, keys::OutputFormat::new(json, raw)).await

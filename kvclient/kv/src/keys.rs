@@ -19,6 +19,8 @@ use serde::Serialize;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
+/// The size of an encoded put without its key and value. A lease or a user's name adds to it.
+const MIN_PUT_BYTES: usize = 7;
 /// How much of an oversized key an error message quotes.
 const MAX_QUOTED_KEY_BYTES: usize = 200;
 /// The most columns that a tab takes in a terminal.
@@ -97,9 +99,10 @@ pub(crate) async fn get_at(
     requester: &Requester,
     key: Bytes,
     revision: i64,
+    consistency: Consistency,
     format: OutputFormat,
 ) -> Result<(), Failure> {
-    let pair = crate::store::get_at(requester, &key, revision).await?;
+    let pair = crate::store::get_at(requester, &key, revision, consistency).await?;
     match format {
         OutputFormat::Text => print_value(&pair.value),
         OutputFormat::Json => print_json(&kv_cluster::json::pair(&pair)),
@@ -168,10 +171,13 @@ fn check_size(key: &[u8], value: &[u8]) -> Result<(), Failure> {
 pub(crate) fn validate_pair(key: &[u8], value: &[u8]) -> anyhow::Result<()> {
     let bytes = key.len() + value.len();
     ensure!(!key.is_empty(), "the key must not be empty");
+
+    // Servers limit the encoded request, in which a length takes one byte for every seven bits.
+    let length_bytes = |field: &[u8]| field.len().max(1).ilog2() as usize / 7 + 1;
+    let limit = MAX_REQUEST_BYTES - MIN_PUT_BYTES - length_bytes(key) - length_bytes(value);
     ensure!(
-        bytes <= MAX_REQUEST_BYTES,
-        "{} and its value total {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}. Split the \
-         value",
+        bytes <= limit,
+        "{} and its value total {bytes} bytes, but the limit is {limit}. Split the value",
         quoted(&key[..key.len().min(MAX_QUOTED_KEY_BYTES)])
     );
     Ok(())

@@ -2,10 +2,12 @@
 
 use crate::Failure;
 use crate::output::{Output, is_stdout};
+use crate::reads::{Pages, Selection};
 use crate::requester::Requester;
 use clap::Args;
+use kv_cluster::protocol::Consistency;
 use kv_load::{
-    Http, KeyDistribution, Length, LoadError, Mix, Native, Plan, Report, Store, Workload,
+    Http, KeyDistribution, Kind, Length, LoadError, Mix, Native, Plan, Report, Store, Workload,
 };
 use labrpc::context;
 use std::io::Write;
@@ -116,6 +118,26 @@ fn history_path(path: &Path) -> PathBuf {
     if cfg!(unix) && is_stdout(path) { PathBuf::from("/dev/stdout") } else { path.to_owned() }
 }
 
+/// In a history, reading a value from before the run would look like a violation.
+async fn require_unused_keys(requester: &Requester, work: &Workload) -> Result<(), Failure> {
+    let prefix = &work.prefix.as_str().into();
+    let selection = Selection { prefix, consistency: Consistency::Strong, revision: None };
+    let mut pages = Pages::new(requester, selection);
+    // The run reports errors itself, and does not need the permission to list keys.
+    while let Ok(Some(page)) = pages.next().await {
+        for key in page.pairs.iter().map(|pair| String::from_utf8_lossy(&pair.key)) {
+            let number = key.strip_prefix(&work.prefix).and_then(|rest| rest.parse::<u64>().ok());
+            if number.is_some_and(|number| number < work.keys) {
+                return Err(Failure::Usage(format!(
+                    "cannot record a history: the key {key:?} already exists. Change or omit \
+                     --prefix"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
 pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failure> {
     let plan = load.plan();
     if load.http && requester.options.tls.is_some() {
@@ -127,6 +149,10 @@ pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failu
     // which must not be opened twice.
     for path in [&load.json, &load.svg].into_iter().flatten().filter(|path| !path.exists()) {
         Output::create(path)?;
+    }
+
+    if load.history.is_some() && load.prefix.is_some() && load.mix != Mix::only(Kind::Put) {
+        require_unused_keys(requester, &plan.work).await?;
     }
 
     let report = if load.http {

@@ -57,9 +57,10 @@ pub(crate) async fn get_at(
     requester: &Requester,
     key: &Bytes,
     revision: Revision,
+    consistency: Consistency,
 ) -> Result<Pair, Failure> {
     let read = Read { revision: Some(revision), ..Read::of(Keys::One(key.clone())) };
-    let Done::Read(result) = requester.find(&read, Consistency::Strong).await?.done else {
+    let Done::Read(result) = requester.find(&read, consistency).await?.done else {
         unreachable!("a read returns pairs")
     };
     result.pairs.into_iter().next().ok_or_else(|| {

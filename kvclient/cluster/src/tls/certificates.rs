@@ -162,7 +162,8 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
         };
         if names_other_issuer(&old_chain, &read_certificates(&folder.join("ca.pem"))?) {
             return Err(io::Error::other(format!(
-                "cannot renew {}: another CA has issued it. Move it out of the directory",
+                "cannot renew {}: another CA has issued it. Move it and its key out of the \
+                 directory; `kv tls init` and `kv tls client` create new ones",
                 path.display()
             )));
         }

@@ -1,6 +1,7 @@
 //! `kv export` and `kv import`.
 
 use super::command::Kv;
+use kv_cluster::protocol::MAX_REQUEST_BYTES;
 use kv_testing::{Cluster, wait_until};
 use std::fs;
 use std::io::Write;
@@ -42,6 +43,18 @@ pub(crate) fn invalid_files_are_not_partially_imported(cluster: &mut Cluster) {
         (2, format!("error: {path}: line 1001: {expected_error}. Nothing was written\n"))
     );
     assert_eq!(cluster.ok(&["list"]), "");
+
+    // The validation accepts exactly what the servers do.
+    for (key_bytes, overhead) in [(127, 11), (128, 12)] {
+        let import = |total_bytes: usize| {
+            let (key, value) = ("k".repeat(key_bytes), "v".repeat(total_bytes - key_bytes));
+            fs::write(&path, format!("a,1\n{key},{value}\n")).expect("the file is written");
+            cluster.kv(&["import", &path], "").2
+        };
+        let error = import(MAX_REQUEST_BYTES - overhead + 1);
+        assert!(error.ends_with("Nothing was written\n"), "{error}");
+        assert!(import(MAX_REQUEST_BYTES - overhead).starts_with("imported 2 keys"));
+    }
 }
 
 pub(crate) fn a_failed_import_ends_before_its_input(cluster: &mut Cluster) {

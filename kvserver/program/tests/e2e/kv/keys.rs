@@ -120,7 +120,20 @@ pub(crate) fn load_writes_results_and_history(cluster: &mut Cluster) {
     );
     assert!(fs::read_to_string(svg).expect("the file was written").starts_with("<svg"));
     // A header, two lines per operation, and a trailer.
-    assert_eq!(fs::read_to_string(history).expect("the file was written").lines().count(), 602);
+    assert_eq!(fs::read_to_string(&history).expect("the file was written").lines().count(), 602);
+
+    // A value from before the run would look like a violation to whoever checks the history.
+    cluster.ok(&["put", "used/7", "earlier"]);
+    for (keys, mix, expected) in
+        [("8", "get", 2), ("9", "cas", 2), ("7", "get", 0), ("8", "put", 0)]
+    {
+        let load =
+            ["load", "--operations=1", "--clients=1", "--prefix=used/", "--history", &history];
+        let (code, _, stderr) =
+            cluster.kv(&[&load[..], &["--keys", keys, "--mix", mix]].concat(), "");
+        assert_eq!(code, expected, "{keys} {mix}: {stderr}");
+    }
+
     let (code, _, stderr) = cluster.kv(&["load", "--http"], "");
     assert_eq!((code, &*stderr), (3, "error: no server reports an address for its HTTP API\n"));
     let (code, _, stderr) = cluster.kv(&["load", "--clients", "0"], "");

@@ -33,7 +33,9 @@ pub(crate) fn leadership_is_transferred_on_request_and_before_shutdown(cluster: 
 }
 
 pub(crate) fn status_shows_failed_servers_and_remaining_tolerance(cluster: &mut Cluster) {
-    cluster.ok(&["put", "k", "v"]);
+    let answer = cluster.ok(&["txn", r#"{"then":[{"put":{"key":"k","value":"v"}}]}"#]);
+    let answer: serde_json::Value = serde_json::from_str(&answer).expect("valid JSON");
+    let revision = format!("--rev={}", answer["revision"]);
     healthy_status(cluster);
     cluster.stop(1);
     cluster.ok(&["put", "k", "w"]);
@@ -50,6 +52,7 @@ pub(crate) fn status_shows_failed_servers_and_remaining_tolerance(cluster: &mut 
                     including a leader. Start s1, s2 ";
     assert!(stderr.contains(expected) && stderr.contains("`kvserver recover`"), "{stderr}");
     assert_eq!(cluster.ok(&["get", "k", "--consistency", "stale"]), "w\n");
+    assert_eq!(cluster.ok(&["get", "k", &revision, "--consistency", "stale"]), "v\n");
     cluster.ok(&["service", "list", "--consistency", "stale"]);
     assert_eq!(cluster.kv(&["elect", "nobody", "--consistency", "stale"], "").0, 1);
     let mut unread = cluster.start_kv(&["status"]);
