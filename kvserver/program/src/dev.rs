@@ -9,11 +9,12 @@
 //!   even if this process is killed.
 //! - A server that exits is reported but not restarted.
 
+use crate::log::print_line;
 use crate::settings::environment;
 use crate::{Failure, health, stop};
 use std::env;
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Read, Write as _};
+use std::io::{self, BufRead, BufReader, Read};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -294,11 +295,6 @@ fn forward_output(id: u8, output: impl Read + Send + 'static) -> JoinHandle<()> 
             print_line(&format!("s{id} | {}", String::from_utf8_lossy(&line)));
         }
     })
-}
-
-/// Prints a complete line. The servers keep running if the output is closed.
-fn print_line(line: &str) {
-    let _ = writeln!(io::stdout().lock(), "{line}");
 }
 
 /// Returns `count` free ports, searching upwards from `first`.

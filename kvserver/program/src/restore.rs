@@ -1,11 +1,12 @@
 //! `kvserver restore`: creates a new cluster from a backup or an etcd snapshot.
 
 use crate::Failure;
+use crate::log::print_line;
 use crate::settings::Settings;
 use kv_cluster::backup;
 use kv_node::etcd::{EtcdSnapshot, is_etcd_snapshot};
 use std::fs::File;
-use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek, Write};
+use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek};
 use std::path::Path;
 
 /// How many bytes at the start of a file are enough to recognize its format.
@@ -114,11 +115,9 @@ pub(crate) fn main(
             others.join(", ")
         )
     };
-    // The reader may have closed standard output.
-    let _ = writeln!(
-        io::stdout(),
+    print_line(&format!(
         "restored {key_count} {}. {next_step}",
         if key_count == 1 { "key" } else { "keys" }
-    );
+    ));
     Ok(())
 }

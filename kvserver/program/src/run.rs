@@ -12,7 +12,7 @@ use kv_cluster::auth::Client;
 use kv_http::{Backend, Forwarder, Sessions};
 use kv_node::ServerThread;
 use raftlab_types::Server;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -104,13 +104,11 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         server.set_backend(backend.clone());
     }
 
-    // The reader may have closed standard output.
-    let _ = writeln!(
-        io::stdout(),
+    log::print_line(&format!(
         "{me} is listening on {}; {}; data: {data}",
         node.address(),
         listeners.describe_addresses()
-    );
+    ));
     notify_systemd(ServiceState::Ready);
 
     wait_for_stop(&node, &events);

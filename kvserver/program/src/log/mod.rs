@@ -82,6 +82,11 @@ impl Log {
     }
 }
 
+/// Prints a complete line to standard output, which the reader may have closed.
+pub(crate) fn print_line(line: &str) {
+    let _ = writeln!(std::io::stdout(), "{line}");
+}
+
 /// Prints an error message.
 pub(crate) fn error(message: &str) {
     // This fails if standard error is closed, which must not keep the program from exiting.
