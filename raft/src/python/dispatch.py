@@ -4,6 +4,7 @@ A step is one of the `on_` functions, followed by `finish`.
 """
 
 from dataclasses import replace
+from typing import TypeVar
 
 from raft import Raft
 from raftkit import (
@@ -29,6 +30,8 @@ from raftkit import (
     VoteReply,
 )
 
+T = TypeVar("T")
+
 
 def start(me: Server, config: Config, saved: Saved, out: list[Effect]) -> Raft:
     """Create a server on startup or restart, as a follower with the state on its disk."""
@@ -47,18 +50,22 @@ def start(me: Server, config: Config, saved: Saved, out: list[Effect]) -> Raft:
 def on_request(core: Raft, args: Req, out: list[Effect]) -> None:
     reply: Rep
     if isinstance(args, AppendArgs):
-        reply = core.on_append(args, out)
-        if not isinstance(reply, AppendReply):
-            raise TypeError(f"on_append must return an AppendReply, but returned {reply!r}")
+        reply = expect(AppendReply, core.on_append(args, out))
         if reply.success and core.config.replicate and not args.is_bare():
-            reply = core.on_entries(above_snapshot(args, core.log), out)
+            reply = expect(AppendReply, core.on_entries(above_snapshot(args, core.log), out))
     elif isinstance(args, InstallArgs):
-        reply = core.on_install(args, out)
+        reply = expect(InstallReply, core.on_install(args, out))
     elif isinstance(args, PreVote):
-        reply = core.on_pre_vote(args)
+        reply = expect(VoteReply, core.on_pre_vote(args))
     else:
-        reply = core.on_vote(args, out)
+        reply = expect(VoteReply, core.on_vote(args, out))
     out.append(Reply(reply))
+
+
+def expect(kind: type[T], reply: object) -> T:
+    if not isinstance(reply, kind):
+        raise TypeError(f"the reply is {reply!r}, but the expected type is {kind.__name__}")
+    return reply
 
 
 def above_snapshot(args: AppendArgs, log: Log) -> AppendArgs:

@@ -6,6 +6,7 @@ Nothing here fails a test. It runs only after a failure, so correct code pays no
 import ast
 import linecache
 import os
+import sys
 from collections.abc import Iterator
 from difflib import get_close_matches
 from textwrap import shorten
@@ -199,6 +200,170 @@ class TypeTracer:
 # ---- Mistakes that raise no exception ------------------------------------------------------------
 
 
+class LineTracer:
+    """Notes which lines of raft.py run in a server's next step."""
+
+    def __init__(self, is_wanted: bool) -> None:
+        self.is_wanted = is_wanted
+        self.lines: list[Place] = []
+
+    def begin_step(self) -> None:
+        self.lines.clear()
+        if self.is_wanted:
+            sys.settrace(self)
+        self.is_wanted = False
+
+    def __call__(self, frame: FrameType, event: str, _result: Any) -> "LineTracer | None":
+        code = frame.f_code
+        if code.co_filename != os.path.join(HERE, "raft.py") or code.co_name.startswith("<"):
+            return None
+        if event == "line":
+            self.lines.append(Place("raft.py", frame.f_lineno, code.co_name))
+        # This also lets an endless recursion end in the same place as it does without tracing.
+        if len(self.lines) == MAX_TRACED_LINES:
+            sys.settrace(None)
+        return self
+
+    def describe(self) -> str:
+        """Return a text such as `on_vote 7 9-12; is_up_to_date 40`."""
+        parts = []
+        for function in dict.fromkeys(place.function for place in self.lines):
+            lines = sorted({place.line for place in self.lines if place.function == function})
+            firsts = [line for line in lines if line - 1 not in lines]
+            lasts = [line for line in lines if line + 1 not in lines]
+            ranges = [f"{a}-{b}" if a < b else str(a) for a, b in zip(firsts, lasts, strict=True)]
+            parts.append(" ".join([function, *ranges]))
+        return "; ".join(parts) + (" …" if len(self.lines) == MAX_TRACED_LINES else "")
+
+
+class Slip(NamedTuple):
+    line: int
+    problem: str
+
+
+def within(*trees: ast.AST) -> list[ast.AST]:
+    return [node for tree in trees for node in ast.walk(tree)]
+
+
+def names(use: type[ast.expr_context], *trees: ast.AST) -> set[str]:
+    """Return the variables that are read (`ast.Load`) or assigned (`ast.Store`)."""
+    return {
+        node.id for node in within(*trees) if isinstance(node, ast.Name) and type(node.ctx) is use
+    }
+
+
+def always_leaves(block: list[ast.stmt]) -> bool:
+    match block:
+        case [*_, ast.If(_, body, otherwise)]:
+            return always_leaves(body) and always_leaves(otherwise)
+    return any(isinstance(statement, (ast.Break, ast.Return)) for statement in block)
+
+
+def loop_slips(loop: ast.For | ast.While, following: list[ast.stmt]) -> Iterator[Slip]:
+    inside = within(*loop.body)
+    kinds = set(map(type, inside))
+    where = f"the loop in line {loop.lineno}"
+    if always_leaves(loop.body) and ast.Continue not in kinds:
+        yield Slip(
+            loop.body[-1].lineno, f"always ends {where} in its first round; check the indentation"
+        )
+    # A search may use, or remove, the item that it has found.
+    if isinstance(loop, ast.While) or ast.Break in kinds:
+        return
+
+    variables = names(ast.Store, loop.target)
+    for statement in following:
+        variables -= names(ast.Store, statement)
+        variables -= {node.arg for node in within(statement) if isinstance(node, ast.arg)}
+        for name in sorted(variables & names(ast.Load, statement)):
+            yield Slip(
+                statement.lineno,
+                f"is after {where}, so it sees only the last `{name}`; check the indentation",
+            )
+            variables.remove(name)
+
+    for node in inside:
+        match node:
+            case ast.Call(ast.Attribute(items, "remove" | "pop" | "insert")) | ast.Delete(
+                [ast.Subscript(items)]
+            ):
+                if ast.unparse(items) == ast.unparse(loop.iter) and ast.Return not in kinds:
+                    yield Slip(node.lineno, f"changes what {where} iterates over; loop over a copy")
+
+
+def block_slips(block: list[ast.stmt]) -> Iterator[Slip]:
+    """Find the statements that are in the wrong place."""
+    for position, statement in enumerate(block):
+        following = block[position + 1 :]
+        match statement:
+            case ast.For() | ast.While():
+                yield from loop_slips(statement, following)
+            # The `raise` of a stub may be left over.
+            case ast.Return() | ast.Break() | ast.Continue():
+                if following and not isinstance(following[0], ast.Raise):
+                    yield Slip(
+                        statement.lineno,
+                        f"keeps line {following[0].lineno} from ever running; check the indentation",
+                    )
+            case ast.FunctionDef(name, decorator_list=[]):
+                for other in following:
+                    if isinstance(other, ast.FunctionDef) and other.name == name:
+                        yield Slip(
+                            other.lineno, f"replaces the function in line {statement.lineno}"
+                        )
+            case ast.Assign([ast.Name(name)], ast.Call(ast.Name("Progress"))):
+                for node in within(*following):
+                    match node:
+                        case (
+                            ast.DictComp(value=ast.Name(used))
+                            | ast.For(body=[ast.Assign([ast.Subscript()], ast.Name(used))])
+                        ) if used == name:
+                            yield Slip(node.lineno, "gives all servers the same `Progress` object")
+
+
+def is_always_true(condition: ast.expr) -> bool:
+    match condition:
+        case ast.Attribute(attr=name) if name in ("me", "candidate", *kit.Role.__members__):
+            return True
+        case ast.Tuple([_, *_]):
+            return True
+    return ast.unparse(condition) == "args.leader"
+
+
+def condition_problems(node: ast.AST) -> Iterator[str]:
+    match node:
+        case ast.If(test) | ast.While(test) | ast.UnaryOp(ast.Not(), test) if is_always_true(test):
+            yield f"tests `{ast.unparse(test)}` alone, which is always true"
+        case ast.BoolOp(
+            ast.Or(),
+            [ast.Compare() as one, ast.BoolOp(ast.And()) as other]
+            | [ast.BoolOp(ast.And()) as other, ast.Compare() as one],
+        ):
+            if all("self.vote " in ast.unparse(side) for side in (one, other)):
+                yield f"is true whenever `{ast.unparse(one)}`, because `and` binds before `or`"
+        case ast.BoolOp(ast.Or(), [ast.Compare(), ast.Constant(None)]):
+            yield "does not compare with None; each side of `or` needs its own comparison"
+        case ast.BoolOp(_, operands) if ast.Compare in map(type, operands):
+            for operand in filter(is_always_true, operands):
+                yield f"tests `{ast.unparse(operand)}` alone, which is always true; it needs its own comparison"
+        case ast.Compare(
+            _,
+            [ast.Eq() | ast.NotEq() | ast.Is() | ast.IsNot()],
+            [
+                ast.BoolOp(
+                    _,
+                    [ast.Constant() | ast.Attribute(ast.Name("Role")), *_]
+                    | [*_, ast.Constant(None)],
+                )
+            ],
+        ):
+            yield "compares with only one of the values; use `in`"
+        case ast.Compare(_, _, [ast.BinOp(op=ast.BitAnd() | ast.BitOr()), _, *_]):
+            yield "computes `&` or `|` before it compares; use `and` or `or`"
+        case ast.Compare(left, _, [right]) if ast.unparse(left) == ast.unparse(right):
+            yield f"compares `{ast.unparse(left)}` with itself"
+
+
 def warnings() -> list[str]:
     """Return the suspicious lines of raft.py, such as `self.voet = 2`, without running it."""
     nodes = list(ast.walk(ast.parse("".join(linecache.getlines(os.path.join(HERE, "raft.py"))))))
@@ -223,8 +388,15 @@ def warnings() -> list[str]:
                 yield "creates an effect, but does not append it to `out`"
             case ast.Expr(ast.Attribute()):
                 yield "does nothing; a call needs parentheses"
-            case ast.Expr(ast.Compare() | ast.BinOp()):
+            case ast.Expr(
+                ast.Compare()
+                | ast.BinOp()
+                | ast.Call(ast.Name("max" | "min" | "sorted") | ast.Attribute(attr="union"))
+                | ast.Call(ast.Name("VoteReply" | "AppendReply" | "InstallReply"))
+            ):
                 yield "computes a value, but neither assigns nor returns it"
+            case ast.AnnAssign(ast.Attribute(attr=name), value=None) if name in fields:
+                yield "assigns nothing; did you mean `=` in place of `:`?"
             case ast.Assign([ast.Name("out" | "effects" as name)]) if name in parameters:
                 yield f"replaces `{name}` with a list that the kit does not see"
             case ast.Assign([ast.Name(name)]) if name in fields - variables:
@@ -248,8 +420,20 @@ def warnings() -> list[str]:
                 yield "names server 0; write None for no server"
             case ast.Assign(value=ast.UnaryOp(ast.UAdd())):
                 yield "has `=+`, which only assigns; did you mean `+=`?"
-            case ast.BoolOp(ast.Or(), [ast.Compare(), ast.Attribute(ast.Name("Role"))]):
-                yield "is always true; compare with each role, or use `in`"
+            case ast.Assign([ast.Attribute(attr=name)], ast.UnaryOp(ast.USub())) if name in fields:
+                yield "assigns a negative number; did you mean `-=`?"
+            case ast.Assign([target], value) if ast.unparse(target) == ast.unparse(value):
+                yield f"assigns `{ast.unparse(target)}` to itself"
+            case ast.Assign(targets, value) if {"self.votes", "self.heard"} <= set(
+                map(ast.unparse, [*targets, value])
+            ):
+                yield "makes `votes` and `heard` the same set, so a change to one changes both"
+            case ast.For(ast.Name(name)) if name in parameters:
+                yield f"overwrites the parameter `{name}`"
+            case ast.Try(
+                handlers=[ast.ExceptHandler(None | ast.Name("Exception"), _, [ast.Pass()])]
+            ):
+                yield "hides every exception, even one that would explain this failure"
             case ast.Call(ast.Attribute(attr="fromkeys"), [_, ast.Call(ast.Name("Progress"))]):
                 yield "gives all servers the same `Progress` object"
             case ast.Call(ast.Name("Entry"), [_, ast.Constant(str() | bytes())]):
@@ -259,11 +443,14 @@ def warnings() -> list[str]:
                     if isinstance(operand, ast.Attribute) and ast.unparse(operand) in methods:
                         yield f"uses the method `{operand.attr}` without calling it"
 
-    found = []
+    found: list[Slip] = []
+    for parent in nodes:
+        for field, block in ast.iter_fields(parent):
+            if field in ("body", "orelse") and isinstance(block, list):
+                found += block_slips(block)
     for function in functions:
         body = [node for node in ast.walk(function) if isinstance(node, (ast.stmt, ast.expr))]
-        names = [node for node in body if isinstance(node, ast.Name)]
-        variables = {node.id for node in names if isinstance(node.ctx, ast.Load)}
+        variables = names(ast.Load, function)
         parameters = {parameter.arg for parameter in function.args.args}
         # A function may hand a new list, or a variable, to its caller.
         for node in body:
@@ -273,7 +460,9 @@ def warnings() -> list[str]:
                 case ast.Nonlocal(outer):
                     variables.update(outer)
         for node in body:
-            for problem in check(node, variables, parameters):
-                source = Place("raft.py", node.lineno, function.name).source()
-                found.append(f"{FOLDER}/raft.py:{node.lineno}: `{source}` {problem}")
-    return list(dict.fromkeys(found))
+            problems = [*check(node, variables, parameters), *condition_problems(node)]
+            found += [Slip(node.lineno, problem) for problem in problems]
+    return [
+        f"{FOLDER}/raft.py:{line}: `{Place('raft.py', line, '').source()}` {problem}"
+        for line, problem in sorted(set(found))
+    ]

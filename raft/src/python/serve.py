@@ -21,7 +21,7 @@ import raftkit as kit
 from kit_fields import constants, copy, describe_fields
 
 if TYPE_CHECKING:
-    from kit_checks import TypeTracer
+    from kit_checks import LineTracer, TypeTracer
     from raft import Raft
 
 Json = dict[str, Any]
@@ -54,6 +54,13 @@ TYPES = {
     kit.WriteLog: "write_log",
     kit.WriteSnapshot: "write_snapshot",
     kit.Compact: "compact",
+}
+# Bytes travel as base64, so the tests would decode a str in one of these fields.
+BYTES_FIELDS = {
+    kit.Entry: "command",
+    kit.Apply: "command",
+    kit.Snap: "data",
+    kit.InstallArgs: "data",
 }
 
 
@@ -106,12 +113,13 @@ def read_saved(saved: Json) -> kit.Saved:
 
 def to_json(value: object) -> object:
     """Convert a value that the JSON encoder does not know."""
-    kind = TYPES.get(type(value))
-    if kind:
-        return {"type": kind, **value.__dict__}
     # Most values are entries, so this saves a second call for each command.
     if type(value) is kit.Entry and type(value.command) is bytes:
         return {"term": value.term, "command": b2a_base64(value.command, newline=False).decode()}
+    if (field := BYTES_FIELDS.get(type(value))) and isinstance(getattr(value, field), str):
+        raise TypeError(f"{type(value).__name__}.{field} is a str, but the expected type is bytes")
+    if kind := TYPES.get(type(value)):
+        return {"type": kind, **value.__dict__}
     if isinstance(value, (bytes, bytearray)):
         return b2a_base64(value, newline=False).decode()
     if isinstance(value, (kit.Entry, kit.Conflict, kit.Snap)):
@@ -146,6 +154,7 @@ class Program:
         self.lines_read = 0
         self.lines_at_last_check = 0
         self.tracer: TypeTracer | None = None
+        self.shown: dict[int, LineTracer] = {}
 
     def answer(self, line: Json) -> Json:
         kind = line["type"]
@@ -153,6 +162,7 @@ class Program:
             return {"version": VERSION, "can_copy": True, "is_python_kit": True}
         if kind == "stop":
             self.cores.pop(line["id"], None)
+            self.shown.pop(line["id"], None)
             # A server with a cycle of references keeps its files open until it is collected.
             self.stops += 1
             if self.stops % STOPS_PER_COLLECTION == 0:
@@ -161,8 +171,10 @@ class Program:
         if kind == "copy":
             self.cores[line["id"]] = copy(self.cores[line["original"]])
             return {}
-        if kind in ("inspect", "show"):
-            return {"fields": describe_fields(self.cores[line["id"]], brief=kind == "show")}
+        if kind == "show":
+            return {"fields": self.show(line["id"])}
+        if kind == "inspect":
+            return {"fields": describe_fields(self.cores[line["id"]], brief=False)}
         if kind == "lint":
             return {"warnings": checks().warnings()}
         if kind == "trace_types":
@@ -173,6 +185,8 @@ class Program:
         if self.tracer:
             self.tracer.begin_step(out)
             sys.settrace(self.tracer)
+        elif line["id"] in self.shown:
+            self.shown[line["id"]].begin_step()
         core = self.start(line, out) if kind == "start" else self.step(line, out)
         state = {
             "term": core.term,
@@ -184,6 +198,18 @@ class Program:
             "last_term": core.log.last_term(),
         }
         return {"effects": out, "state": state}
+
+    def show(self, server: int) -> dict[str, str]:
+        """Describe a server for a report, with the lines that have run since it was last shown.
+
+        A report asks once for the initial fields, and then before and after each step of interest.
+        """
+        previous = self.shown.get(server)
+        self.shown[server] = checks().LineTracer(is_wanted=previous is not None)
+        lines = previous.describe() if previous else ""
+        return describe_fields(self.cores[server], brief=True) | {
+            "lines run": lines or STUDENT_FILE
+        }
 
     def start(self, line: Json, out: list[kit.Effect]) -> "Raft":
         # Imported here, so that a syntax error in the student's file is reported like any other.
@@ -258,8 +284,9 @@ def main() -> None:
             text = encode(program.answer(decode(line.decode())[0]))
         except BaseException as error:  # noqa: BLE001
             text = encode({"error": checks().describe_error(error)})
-        if program.tracer:
+        if program.tracer or program.shown:
             sys.settrace(None)
+        if program.tracer:
             text = encode({"error": program.tracer.explain(json.loads(text).get("error"))})
         if printed.tell():
             output = printed.getvalue().decode(errors="replace")
