@@ -161,12 +161,13 @@ fn there_are_no_module_cycles() {
 }
 
 /// The layers of the production server, from the bottom. A folder uses only the ones before it.
-const NODE_LAYERS: [&str; 15] = [
+const NODE_LAYERS: [&str; 16] = [
     "error",
     "secrets",
     "settings",
     "replication",
     "storage",
+    "lineage",
     "peers",
     "requests",
     "membership",

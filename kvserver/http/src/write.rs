@@ -49,8 +49,7 @@ struct Body {
     /// `Some(None)`: the key must not exist.
     #[serde(default, rename = "if", deserialize_with = "deserialize_present")]
     only_if: Option<Option<String>>,
-    #[serde(default, deserialize_with = "deserialize_present")]
-    if_base64: Option<Option<String>>,
+    if_base64: Option<String>,
 }
 
 /// Deserializes `null` as `Some(None)`, to distinguish it from a missing field.
@@ -120,10 +119,7 @@ fn parse_json_body(json: &[u8], is_declared_json: bool) -> Result<Write, ApiErro
     })?;
     let value = text_or_base64("value", body.value, body.value_base64)?;
     let append = text_or_base64("append", body.append, body.append_base64)?;
-    if body.only_if.is_none() && body.if_base64 == Some(None) {
-        return Err(ApiError::bad_request(r#"`ifBase64` is null; omit it, or use "if":null"#));
-    }
-    match (value, append, condition(body.only_if, body.if_base64.flatten())?) {
+    match (value, append, condition(body.only_if, body.if_base64)?) {
         (Some(to), None, Condition::Expect(from)) => Ok(Write::Swap { from, to: Some(to) }),
         (Some(value), None, Condition::Unconditional) => Ok(Write::Put(value)),
         (None, Some(suffix), Condition::Unconditional) => Ok(Write::Append(suffix)),

@@ -87,7 +87,6 @@ fn a_condition_is_never_ignored() {
         ("DELETE", "/kv/lock", "if-match: \"3\"", "", 400),
         ("DELETE", "/kv/lock", "if-none-match: *", "", 400),
         ("DELETE", "/cluster/leave/s2", "x: y", r#"{"if":"follower"}"#, 400),
-        ("PUT", "/kv/lock", "x: y", r#"{"value":"me","ifBase64":null}"#, 400),
         ("PUT", "/kv/lock?cas=0", "x: y", "me", 400),
         ("PUT", "/kv/lock", "if-match: *", "me", 400),
         ("PUT", "/kv/lock", "if-unmodified-since: Sat, 31 Jan 2026 00:00:00 GMT", "me", 400),

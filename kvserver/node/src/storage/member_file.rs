@@ -57,7 +57,9 @@ fn only_the_name_of_another_cluster_disproves_a_file() {
     assert!(!file.exists());
     for (bytes, counts) in [(&b"kv\n"[..], true), (b"", true), (b"\xff", true), (b"other\n", false)]
     {
-        std::fs::write(file.path(), bytes).expect("the file can be written");
+        file.dir.write(&file.name, "").expect("the file can be emptied");
+        let blob = file.dir.folder.open(&file.name).expect("the file exists");
+        blob.write_at(0, bytes).expect("the file can be written");
         assert_eq!(file.exists(), counts, "{bytes:?}");
     }
 }
