@@ -45,6 +45,7 @@ use std::process::ExitCode;
 use tokio::task::LocalSet;
 
 fn main() -> ExitCode {
+    signals::keep_exit_codes();
     if let Some(code) = guard::main() {
         return code;
     }

@@ -40,6 +40,14 @@ impl StopSignal {
     }
 }
 
+/// Lets this process wait for its children. If its parent has left SIGCHLD ignored, the system
+/// discards their exit codes.
+pub(crate) fn keep_exit_codes() {
+    #[cfg(unix)]
+    signal_hook::flag::register(signal_hook::consts::SIGCHLD, Arc::default())
+        .expect("SIGCHLD can be handled");
+}
+
 #[cfg(unix)]
 mod system {
     use super::*;

@@ -3,10 +3,11 @@
 //!
 //! A server whose settings name other servers asks them. Any other server relies on what is left
 //! outside its data directory: its [identity](crate::identity), which no version creates for more
-//! than one cluster, or else the files that it wrote when it first met another server.
+//! than one cluster, or else the files that servers write there when they first meet another.
 
 use crate::Failure;
 use crate::settings::Settings;
+use raftlab_types::Server;
 
 /// Refuses a start if the data directory shows that the identity is lost, or is another server's.
 pub(crate) fn check_identity(settings: &Settings) -> Result<(), Failure> {
@@ -40,13 +41,19 @@ pub(crate) fn check_identity(settings: &Settings) -> Result<(), Failure> {
     Err(Failure::failed(format!("{me} cannot start: {cause}. {}", settings.identity_remedy())))
 }
 
-/// Refuses a start that would create an empty cluster, if the server already belongs to one.
+/// Refuses a start that would create an empty cluster, if there is evidence that it already exists.
 pub(crate) fn check(settings: &Settings, server: &kv_node::Settings) -> Result<(), Failure> {
     let me = server.me;
     let evidence = if settings.has_identity() {
         vec![settings.identity_folder()]
     } else {
-        kv_node::member_files(server)
+        // Another server's file counts too: the ID may be wrong, and the cluster exists either way.
+        let mut any_server = server.clone();
+        let files_of = |id| {
+            any_server.me = Server(id);
+            kv_node::member_files(&any_server)
+        };
+        (1..=u8::MAX).flat_map(files_of).collect()
     };
     let to_failure = |error| Failure::failed(format!("{me} cannot start: {error}"));
     if evidence.is_empty() || !kv_node::would_create_cluster(server).map_err(to_failure)? {
@@ -56,6 +63,13 @@ pub(crate) fn check(settings: &Settings, server: &kv_node::Settings) -> Result<(
     let data = server.data.display();
     let evidence: Vec<_> = evidence.iter().map(|path| path.display().to_string()).collect();
     let evidence = evidence.join(" and ");
+    if !settings.has_identity() && kv_node::member_files(server).is_empty() {
+        return Err(Failure::failed(format!(
+            "{me} cannot start: it has no log in {data}, but according to {evidence} its cluster \
+             already exists. Check `--id` and `--storage-data`, or pass `--cluster-join`. To create \
+             a separate cluster, use another `--cluster-name`"
+        )));
+    }
     let replacement = if settings.has_identity() {
         format!("move {evidence} away, and start with a new `--cluster-token`")
     } else {

@@ -52,7 +52,10 @@ fn describe(me: Server, report: RecoveryReport) -> String {
     let others: Vec<String> =
         previous_voters.iter().filter(|server| **server != me).map(ToString::to_string).collect();
     text += &match &others[..] {
-        [] => "There were no other servers, so nothing is missing.\n".to_owned(),
+        [] => format!(
+            "This data lists no other voters. If it is an old copy, any writes after entry \
+             {last_index} are missing.\n"
+        ),
         others => format!(
             "Writes that {} acknowledged after entry {last_index} may be missing; they cannot be \
              identified.\nStart {me} with the same settings as before. Add other servers with \

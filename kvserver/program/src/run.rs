@@ -34,6 +34,7 @@ pub(crate) fn main(
         // Check the settings before a token is used up. Load them again afterwards, because the
         // identity adds to them.
         let plan = settings.plan().map_err(Failure::usage_errors)?;
+        lost_data::check(&settings, &plan.server)?;
         identity::create(&settings, &plan.server)?;
         settings = load()?;
     }

@@ -22,8 +22,12 @@ const DERIVED_SETTINGS: [&str; 5] = [
     "security.key",
 ];
 
+/// An unreadable directory or a broken link counts, or a server would start without its certificates.
 fn has_files(folder: &Path) -> bool {
-    folder.read_dir().is_ok_and(|mut files| files.next().is_some())
+    match folder.read_dir() {
+        Ok(mut files) => files.next().is_some(),
+        Err(_) => folder.is_dir() || folder.is_symlink(),
+    }
 }
 
 impl Settings {

@@ -88,7 +88,11 @@ impl<'a> Reader<'a> {
     fn explain_error(&self, line: usize, message: &str) -> LineError {
         let begins_with_tab =
             |text: &str| text[..text.len() - text.trim_start().len()].contains('\t');
-        let lines = || self.text.lines().take(line);
+        // Both are harmless in comments, and so is a tab on an otherwise empty line.
+        let lines = || {
+            let lines = self.text.lines().take(line);
+            lines.map(|text| text.split('#').next().unwrap_or(text).trim_end_matches([' ', '\t']))
+        };
         if let Some(line_index) = lines().position(begins_with_tab) {
             return LineError::new(line_index + 1, "the line is indented with a tab. Use spaces");
         }
@@ -104,7 +108,9 @@ impl<'a> Reader<'a> {
     fn parse_node(&mut self, start: Event<'a>, span: Span) -> Result<YamlNode, LineError> {
         let line = span.start.line();
         let value = match start {
-            Event::Scalar(text, ScalarStyle::Plain, ..) if matches!(&*text, "" | "~" | "null") => {
+            Event::Scalar(text, ScalarStyle::Plain, ..)
+                if matches!(&*text, "" | "~" | "null" | "Null" | "NULL") =>
+            {
                 YamlValue::Null
             }
             Event::Scalar(text, ..) => YamlValue::Text(text.into_owned()),

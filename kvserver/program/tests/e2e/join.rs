@@ -186,6 +186,50 @@ fn the_first_server_creates_its_cluster_only_once() {
 }
 
 #[test]
+fn another_servers_files_show_that_the_cluster_exists() {
+    let [first, second] = [(); 2].map(|()| Machine::new());
+    let _first_server = first.start(&[]);
+    let mut second_server = second.start(&["--id=s2", &first.join_option()]);
+    second_server.wait_for_line("joined the cluster as a voter");
+    second_server.stop();
+
+    let assert_refused = |options: &[&str]| {
+        let (code, _, error) = output(second.command(options).arg("--until-stdin-closes"));
+        assert!(code == Some(1) && error.contains("member-s2"), "{options:?}: {error}");
+    };
+    assert_refused(&["--id=s1"]);
+    fs::remove_dir_all(second.cluster.data(2)).expect("the directory exists");
+    assert_refused(&[]);
+    assert_refused(&["--security-auto"]);
+
+    // Another cluster may share the directory.
+    second.start(&["--id=s4", "--cluster-name=other"]).stop();
+}
+
+#[test]
+fn recovery_does_not_assume_that_its_data_is_the_latest() {
+    let machine = Machine::new();
+    let mut server = machine.start(&["--security-auto"]);
+    machine.token(60);
+    server.stop();
+    let (_, text, error) =
+        output(kvserver(&["recover", "--yes"]).current_dir(machine.cluster.folder()));
+    assert!(text.contains("If it is an old copy"), "{text}{error}");
+}
+
+#[cfg(unix)]
+#[test]
+fn an_unreadable_identity_does_not_disable_tls() {
+    let machine = Machine::new();
+    machine.start(&["--security-auto"]).stop();
+    let folder = machine.cluster.folder().join("kv-data/tls");
+    fs::remove_dir_all(&folder).expect("the directory exists");
+    std::os::unix::fs::symlink("not-mounted", folder).expect("the link is created");
+    let (code, _, error) = output(&mut machine.command(&["--until-stdin-closes"]));
+    assert!(code == Some(2) && error.contains("identity.yaml"), "{code:?}: {error}");
+}
+
+#[test]
 fn a_lost_identity_is_refused_until_it_is_restored() {
     let [first, second] = [(); 2].map(|()| Machine::new());
     let mut first_server = first.start(&["--security-auto"]);

@@ -127,6 +127,10 @@ error: node.yaml:10: unknown setting storge; did you mean storage?
         ("storage.data: a\nstorage: {data: b}", ":2: duplicate storage.data; first set on line 1"),
         ("raft: {max_entries: 1, maxEntries: 2}", "duplicate raft.max-entries"),
         ("log: {level: }", "log.level has no value"),
+        ("log: {level: NULL}", "log.level has no value"),
+        ("log: {level: Null}", "log.level has no value"),
+        ("log:\n\t\n  level: a: b", ":3: invalid YAML"),
+        ("# a\u{a0}b\nlog:\n  level: a: b", ":3: invalid YAML"),
     ] {
         assert!(run(&format!("{text}\nid: x")).contains(expected), "{text}");
     }

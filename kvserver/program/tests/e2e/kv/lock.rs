@@ -111,6 +111,17 @@ pub(crate) fn commands_ignoring_sigterm_end_before_the_lease_expires(cluster: &m
     }
 }
 
+#[cfg(target_os = "linux")]
+pub(crate) fn exit_codes_survive_an_ignored_sigchld(cluster: &mut Cluster) {
+    for code in [0, 7] {
+        let script = format!("trap '' CHLD; exec \"$0\" lock ignored -- sh -c 'exit {code}'");
+        let mut shell = Command::new("bash");
+        shell.args(["-c", &script]).arg(&*super::command::KV);
+        let status = shell.current_dir(cluster.folder()).env_remove("KV_SERVERS").status();
+        assert_eq!(status.expect("bash starts").code(), Some(code));
+    }
+}
+
 /// Kills the whole process group of `kv`, as `timeout -s KILL` does.
 #[cfg(target_os = "linux")]
 pub(crate) fn nothing_outlives_a_killed_process_group(cluster: &mut Cluster) {

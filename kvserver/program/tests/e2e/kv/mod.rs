@@ -113,6 +113,7 @@ fn commands_under_locks() {
         &[
             lock::no_process_of_a_command_outlives_its_lock,
             lock::commands_ignoring_sigterm_end_before_the_lease_expires,
+            lock::exit_codes_survive_an_ignored_sigchld,
             lock::nothing_outlives_a_killed_process_group,
             lock::a_command_starts_only_after_its_guard_has_left_the_process_group,
             lock::terminal_is_restored_after_a_command_is_killed,
