@@ -3,12 +3,13 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::sync::Notify;
+use tokio::sync::watch;
 
 /// Notifies tasks when the process should stop.
 #[derive(Default)]
 pub(crate) struct StopSignal {
-    notify: Notify,
+    /// Stays set, because several futures may wait for it at once.
+    is_requested: watch::Sender<bool>,
     /// Whether a command is running. If so, the command receives Ctrl-C directly and decides how to
     /// react.
     is_command_running: AtomicBool,
@@ -24,7 +25,7 @@ impl StopSignal {
 
     /// Waits until the process is asked to stop.
     pub(crate) async fn requested(&self) {
-        self.notify.notified().await;
+        let _ = self.is_requested.subscribe().wait_for(|is_requested| *is_requested).await;
     }
 
     /// Lets the command handle Ctrl-C from now on.
@@ -35,7 +36,7 @@ impl StopSignal {
     fn on_signal(&self, from_keyboard: bool) {
         let is_for_command = from_keyboard && self.is_command_running.load(Ordering::Relaxed);
         if !is_for_command {
-            self.notify.notify_one();
+            self.is_requested.send_replace(true);
         }
     }
 }
