@@ -19,7 +19,6 @@ use std::{env, fmt, fs, thread};
 const CONCURRENT_ROWS: usize = 6;
 /// A segment with no more content than this is a spare one.
 const SEGMENT_HEADER_BYTES: usize = 4096;
-const DATA_DIRECTORY: &str = "kv-data";
 
 #[derive(Clone, Copy, Debug)]
 enum Damage {
@@ -126,7 +125,7 @@ fn check(row: &Row) -> Outcome {
 
     // With nothing left, only this setting tells the first server that its cluster exists.
     let mut machines = stopped.machines;
-    if row.pattern == DATA_DIRECTORY && row.setup != Setup::Certificates && server == 1 {
+    if before.is_empty() && row.setup != Setup::Certificates && server == 1 {
         let join = format!(" --cluster-join={}", machines.address(3));
         machines.options.entry(server).or_default().push_str(&join);
     }
