@@ -9,6 +9,9 @@ use crate::Fault;
 use crate::segment::{Batch, HEAD, Segment};
 use serde::{Deserialize, Serialize};
 
+/// No log reaches this batch number. The limit leaves the writer room to keep counting.
+const MAX_BATCH_NUMBER: u64 = u64::MAX / 2;
+
 /// The end of the log, and the information that the writer needs to resume there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tail {
@@ -65,8 +68,12 @@ impl<'a> Recovery<'a> {
     /// Accepts a valid batch. The next one is expected after it.
     ///
     /// # Errors
-    /// Returns an error if the batch's records are invalid or inconsistent with the preceding ones.
+    /// Returns an error if the batch's numbers are out of range, or if its records are invalid or
+    /// inconsistent with the preceding ones.
     pub fn accept(&mut self, segment: &Segment, batch: &Batch<'_>) -> Result<(), Damage> {
+        if batch.number.max(batch.durable) > MAX_BATCH_NUMBER {
+            return Err(self.damage("a batch number is out of range"));
+        }
         (self.on_batch)(segment, batch).map_err(|fault| self.damage(fault))?;
         let tail = &mut self.tail;
         // If this batch was written after its predecessor was durable, it proves that all earlier

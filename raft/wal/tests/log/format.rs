@@ -98,6 +98,18 @@ fn records_of_a_newer_version_are_reported_as_such() {
 }
 
 #[test]
+fn batch_numbers_that_would_overflow_are_damage() {
+    for (number, durable) in [(u64::MAX, 0), (1, u64::MAX), (u64::MAX - 1, u64::MAX - 2)] {
+        let mut batch = vec![0; BATCH_HEADER_BYTES];
+        seal(&mut batch, 7, number, durable, 0);
+        let segment = Segment { number: 1, salt: 7, bytes: [vec![0; HEAD], batch].concat() };
+        let result = recover([segment].into_iter(), &mut Recovery::new(&mut |_, _| Ok(())));
+        let fault = result.expect_err("the batch is rejected").what;
+        assert_eq!(fault, "a batch number is out of range".into(), "{number}, {durable}");
+    }
+}
+
+#[test]
 fn random_bytes_are_rejected_without_a_panic() {
     let random = &mut Pcg64Mcg::seed_from_u64(2);
     let mut batches = 0;
