@@ -164,7 +164,11 @@ fn observe(machines: &mut Machines, server: usize) -> Option<Outcome> {
         return Some(Outcome::Rejoined);
     }
     // A server that its peers reject keeps running, so that `kv status` can show the reason.
-    lines.into_iter().find(|line| line.contains(" ERROR ")).map(Outcome::Refused)
+    // Without any data, it only warns, because it still waits for a cluster.
+    let is_refusal = |line: &String| {
+        line.contains(" ERROR ") || (line.contains(" WARN ") && line.contains("has lost its data"))
+    };
+    lines.into_iter().find(is_refusal).map(Outcome::Refused)
 }
 
 /// Makes the cluster depend on the server, and on its copy of the data.
