@@ -9,6 +9,7 @@ use std::env;
 use std::error::Error;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::thread;
 
@@ -34,8 +35,10 @@ fn main() -> ExitCode {
         }
         None => package_programs(package, subcommand),
     };
-    if program == "chaos" && !raftlab_cargo::has_store(raftlab_cargo::workspace_root()) {
-        eprintln!("error: cannot run chaos: your course does not include the real servers");
+    if program == "chaos"
+        && let Some(reason) = chaos_refusal(raftlab_cargo::workspace_root())
+    {
+        eprintln!("error: cannot run chaos: {reason}");
         return ExitCode::from(2);
     }
 
@@ -51,6 +54,25 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Returns why `cargo labs chaos` cannot run in the workspace at `root`, if it cannot.
+fn chaos_refusal(root: &Path) -> Option<&'static str> {
+    if !raftlab_cargo::has_store(root) {
+        return Some("your course does not include the real servers");
+    }
+
+    // With a core in another language, the Rust core has only stubs until lab 2 is released. The
+    // names are repeated here, because the crates that define them take minutes to build.
+    let has_other_core = env::var("RAFTLAB_CORE").is_ok_and(|command| !command.trim().is_empty());
+    let solved = std::fs::read_to_string(root.join("labs/solved-parts.txt")).unwrap_or_default();
+    if has_other_core && !solved.lines().any(|part| part == "lab2d") {
+        return Some(
+            "the real servers need a Raft in Rust, but your lab 2 is in Python or another language. \
+             To test it under faults, run `cargo labs stress lab2`",
+        );
+    }
+    None
 }
 
 /// The programs to build for a command.

@@ -134,20 +134,6 @@ pub struct Sources {
     list: StudentFiles,
 }
 
-/// Refuses a part that the student writes in Python.
-///
-/// # Errors
-/// Returns an error that says so.
-pub fn require_rust(list: &StudentFiles, part: &str) -> Result<(), CliError> {
-    if list.part(part).is_some_and(|part| part.is_python()) {
-        return Err(CliError::usage(format!(
-            "cannot ask about {part} or plant a bug in it: this needs Rust source, but {part} is in \
-             Python here. To test your predictions, use `cargo labs step`"
-        )));
-    }
-    Ok(())
-}
-
 impl Sources {
     /// Reads the solution from the files of the workspace at `root`.
     ///

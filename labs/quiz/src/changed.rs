@@ -6,7 +6,7 @@
 use labs::error::CliError;
 use labs::fingerprint;
 use labs::run::{Suite, list_suites};
-use labs::student_files::StudentFiles;
+use labs::student_files::{Part, StudentFiles};
 use labs::targets::{Binary, Workspace};
 use mutants::program::{FORMAT_VERSION, MUTANT_VAR};
 use mutants::sources::{GeneratedMutant, Sources};
@@ -81,7 +81,7 @@ impl MutatedProgram {
         let files = labs::kit_files::read(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
-        mutants::sources::require_rust(&student_files, part)?;
+        require_rust(&student_files, part)?;
 
         // Select the changes, from this part and those before it.
         let parts = student_files.up_to(part).unwrap_or_default();
@@ -241,15 +241,34 @@ pub fn select_changes(
     selected
 }
 
+/// Refuses lab 2 and its parts if their tests do not run the Rust core.
+pub(crate) fn require_rust(student_files: &StudentFiles, name: &str) -> Result<(), CliError> {
+    let is_named = |part: &Part| part.lab == name || labs::points::lab(&part.lab) == name;
+    let has_python_part =
+        |list: &StudentFiles| list.parts.iter().any(|part| part.is_python() && is_named(part));
+
+    let cause = if has_python_part(student_files) {
+        format!("{name} is in Python here")
+    } else if let Some(core) = scenario::external::command()
+        && has_python_part(&student_files.for_python_style())
+    {
+        format!("{} makes the tests run `{core}`", scenario::external::COMMAND_VAR)
+    } else {
+        return Ok(());
+    };
+    Err(CliError::usage(format!(
+        "cannot ask about {name} or plant a bug in it: this needs Rust source, but {cause}. To \
+         test your predictions, use `cargo labs step`"
+    )))
+}
+
 fn unknown_part_error(student_files: &StudentFiles, part: &str) -> CliError {
     let names: Vec<&str> = student_files
         .parts
         .iter()
-        .filter(|part| part.scripts_for.is_none())
+        .filter(|part| part.scripts_for.is_none() && !part.is_python())
         .map(|part| part.lab.as_str())
         .collect();
-    CliError::usage(format!(
-        "no questions for part `{part}`; available parts: {}",
-        names.join(", ")
-    ))
+    let available = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    CliError::usage(format!("no questions for part `{part}`; available parts: {available}"))
 }

@@ -2,7 +2,7 @@
 
 use crate::starter::course_root;
 use labs::files::Files;
-use starter::{Handout, generate};
+use starter::{Handout, Style, generate};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -12,30 +12,68 @@ use std::process::Command;
 const WRAPPER: &str = "#!/bin/sh\ncase \"$*\" in *--print*|*-vV*) exec \"$@\";; esac\n\
                        echo the build has started >&2; exit 1\n";
 
-#[test]
-fn every_program_is_found() {
-    let launch = testkit::built_program("launch");
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let root = directory.path();
-    let mut files = generate(course_root(), &Handout::default()).expect("a starter");
+/// Writes a starter whose builds stop at the [`WRAPPER`].
+fn write_starter_without_compiler(root: &Path, handout: &Handout<'_>) {
+    let mut files = generate(course_root(), handout).expect("a starter");
     files.insert("wrapper".to_owned(), WRAPPER.into());
     let config = format!("[build]\nrustc-wrapper = {:?}\n", root.join("wrapper"));
     files.insert(".cargo/config.toml".to_owned(), config.into());
     labs::files::write(&files, root).expect("the directory is writable");
     fs::set_permissions(root.join("wrapper"), fs::Permissions::from_mode(0o755)).expect("a file");
+}
+
+/// Returns a command that starts a program as an alias does in the starter at `root`.
+fn command_in(root: &Path, program: &Path) -> Command {
+    let mut command = Command::new(program);
+    command
+        .current_dir(root)
+        .env("CARGO_MANIFEST_DIR", root.join("labs/launch"))
+        .env("CARGO_TARGET_DIR", root.join("target"))
+        .env_remove("RUSTC_WRAPPER");
+    command
+}
+
+#[test]
+fn every_program_is_found() {
+    let launch = testkit::built_program("launch");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let root = directory.path();
+    write_starter_without_compiler(root, &Handout::default());
 
     let labs = ["labs run", "labs step", "labs quiz", "labs hunt", "labs chaos"];
     for command in labs.into_iter().chain(["tracecheck", "raftlab-kvserver", "raftlab-kv"]) {
-        let output = Command::new(&launch)
-            .args(command.split(' '))
-            .current_dir(root)
-            .env("CARGO_MANIFEST_DIR", root.join("labs/launch"))
-            .env("CARGO_TARGET_DIR", root.join("target"))
-            .env_remove("RUSTC_WRAPPER")
-            .output()
-            .expect("the program starts");
+        let output = command_in(root, &launch).args(command.split(' ')).output();
+        let output = output.expect("the program starts");
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(stderr.contains("the build has started"), "{command}: {stderr}");
+    }
+}
+
+#[test]
+fn commands_for_rust_code_refuse_another_core() {
+    let launch = testkit::built_program("launch");
+    let quiz = testkit::built_program("quiz");
+    let hunt = testkit::built_program("hunt");
+    let chaos_refusal = "cannot run chaos: the real servers need a Raft in Rust";
+    let python = Handout { style: Style::Python, ..Handout::default() };
+    let solved = Handout { solved: Some("lab2d"), ..python };
+    let rust = Handout::default();
+    for (handout, program, arguments, expected) in [
+        (python, &launch, "labs chaos", chaos_refusal),
+        (solved, &launch, "labs chaos", "the build has started"),
+        (python, &quiz, "lab2a", "this needs Rust source"),
+        (python, &hunt, "lab2", "this needs Rust source"),
+        (rust, &quiz, "lab2a", "this needs Rust source"),
+        (rust, &hunt, "lab2b", "this needs Rust source"),
+    ] {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let root = directory.path();
+        write_starter_without_compiler(root, &handout);
+        let mut command = command_in(root, program);
+        command.args(arguments.split(' ')).env(scenario::external::COMMAND_VAR, "python3 core.py");
+        let output = command.output().expect("the program starts");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains(expected), "{:?}, {arguments}: {stderr}", handout.style);
     }
 }
 

@@ -154,7 +154,7 @@ impl QuizGenerator<'_> {
     fn run(&self, program: &Path, arguments: &[&str]) -> Result<ToolOutput, CliError> {
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.tools()?.checkout).stdin(Stdio::null());
-        command.env("CARGO_BUILD_WARNINGS", "warn");
+        command.env("CARGO_BUILD_WARNINGS", "warn").env_remove(scenario::external::COMMAND_VAR);
         command.envs(locked::variables(&KitArtifacts::judge_path(self.kit))?);
         let output =
             command.output().with_context(|| format!("cannot start {}", program.display()))?;
