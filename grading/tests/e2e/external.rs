@@ -150,6 +150,33 @@ fn a_server_may_keep_anything_in_its_fields() {
     }
 }
 
+#[test]
+fn fields_may_have_any_cycle_of_references() {
+    let top = "import dataclasses, weakref\nclass Peer: pass\n\
+               @dataclasses.dataclass(unsafe_hash=True)\nclass Key:\n    id: int = 0\n\
+               class Raft(Core):";
+    for (peer, links, invariant) in [
+        ("Peer()", "peer.others = list(self.peers)", "True"),
+        ("{}", "peer['others'] = dict(enumerate(self.peers)).values()", "True"),
+        // The order of these sets differs between copies.
+        ("Peer()", "peer.others = set(self.peers); self.alive = set(self.peers[:3])", "True"),
+        ("Key(id)", "peer.others = set(self.peers)", "self.peers[0] in self.peers[1].others"),
+        ("Peer()", "peer.owner = weakref.proxy(self)", "self.peers[0].owner.term == self.term"),
+    ] {
+        let init = format!(
+            "super().__init__(me, config); self.peers = [{peer} for id in range(1, 11)]
+        for peer in self.peers: {links}"
+        );
+        let edits = [
+            ("class Raft(Core):", top),
+            ("super().__init__(me, config)", &init),
+            ("self.term += 1", &format!("self.term += 1; assert {invariant}")),
+        ];
+        let line = run_edited(&edits, "lab2c_12_all_crashes_in_elections");
+        assert_eq!(line.verdict, RunVerdict::Pass, "{links}: {:?}", line.report);
+    }
+}
+
 #[derive(Deserialize)]
 struct Slips {
     slips: Vec<[String; 4]>,
@@ -178,6 +205,13 @@ def quorum(self, out):
         nonlocal commit
         commit = 1
     print(commit := 0, commit)
+    if self.candidate or self.me is None:
+        self.progress[2].told = -1
+        self.log.base_term = 0
+    index = 0
+    for index in self.votes:
+        print(self.vote == index or (self.vote is None and self.is_up_to_date(index, self.term)))
+    print(index)
     return out
 class Raft(Core):";
     let edits =

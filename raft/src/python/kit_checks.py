@@ -6,6 +6,7 @@ Nothing here fails a test. It runs only after a failure, so correct code pays no
 import ast
 import linecache
 import os
+import re
 import sys
 from collections.abc import Iterator
 from difflib import get_close_matches
@@ -259,7 +260,9 @@ def always_leaves(block: list[ast.stmt]) -> bool:
     return any(isinstance(statement, (ast.Break, ast.Return)) for statement in block)
 
 
-def loop_slips(loop: ast.For | ast.While, following: list[ast.stmt]) -> Iterator[Slip]:
+def loop_slips(
+    loop: ast.For | ast.While, preceding: list[ast.stmt], following: list[ast.stmt]
+) -> Iterator[Slip]:
     inside = within(*loop.body)
     kinds = set(map(type, inside))
     where = f"the loop in line {loop.lineno}"
@@ -271,7 +274,9 @@ def loop_slips(loop: ast.For | ast.While, following: list[ast.stmt]) -> Iterator
     if isinstance(loop, ast.While) or ast.Break in kinds:
         return
 
-    variables = names(ast.Store, loop.target)
+    # A variable that has a default is meant to be used after the loop.
+    defaults = [statement for statement in preceding if isinstance(statement, ast.Assign)]
+    variables = names(ast.Store, loop.target) - names(ast.Store, *defaults)
     for statement in following:
         variables -= names(ast.Store, statement)
         variables -= {node.arg for node in within(statement) if isinstance(node, ast.arg)}
@@ -297,7 +302,7 @@ def block_slips(block: list[ast.stmt]) -> Iterator[Slip]:
         following = block[position + 1 :]
         match statement:
             case ast.For() | ast.While():
-                yield from loop_slips(statement, following)
+                yield from loop_slips(statement, block[:position], following)
             # The `raise` of a stub may be left over.
             case ast.Return() | ast.Break() | ast.Continue():
                 if following and not isinstance(following[0], ast.Raise):
@@ -323,11 +328,9 @@ def block_slips(block: list[ast.stmt]) -> Iterator[Slip]:
 
 def is_always_true(condition: ast.expr) -> bool:
     match condition:
-        case ast.Attribute(attr=name) if name in ("me", "candidate", *kit.Role.__members__):
+        case ast.Attribute(ast.Name("Role")) | ast.Tuple([_, *_]):
             return True
-        case ast.Tuple([_, *_]):
-            return True
-    return ast.unparse(condition) == "args.leader"
+    return ast.unparse(condition) in ("self.me", "args.candidate", "args.leader")
 
 
 def condition_problems(node: ast.AST) -> Iterator[str]:
@@ -339,7 +342,12 @@ def condition_problems(node: ast.AST) -> Iterator[str]:
             [ast.Compare() as one, ast.BoolOp(ast.And()) as other]
             | [ast.BoolOp(ast.And()) as other, ast.Compare() as one],
         ):
-            if all("self.vote " in ast.unparse(side) for side in (one, other)):
+            # A vote for the same candidate needs no further condition, but a free vote does.
+            is_free = ast.unparse(one) in ("self.vote is None", "self.vote == None")
+            if is_free and {"self.vote " in ast.unparse(part) for part in other.values} == {
+                True,
+                False,
+            }:
                 yield f"is true whenever `{ast.unparse(one)}`, because `and` binds before `or`"
         case ast.BoolOp(ast.Or(), [ast.Compare(), ast.Constant(None)]):
             yield "does not compare with None; each side of `or` needs its own comparison"
@@ -364,12 +372,34 @@ def condition_problems(node: ast.AST) -> Iterator[str]:
             yield f"compares `{ast.unparse(left)}` with itself"
 
 
+def unit(name: str) -> str | None:
+    """Return "term" or "index" for a name such as `args.prev_term` or `self.log.last_index()`."""
+    found = re.fullmatch(r"(\w+\.)*(last_|prev_|base_)?(term|index)(\(\))?", name)
+    return found[3] if found else None
+
+
+def argument_problems(call: ast.Call, signatures: dict[str, list[str]]) -> Iterator[str]:
+    """Terms and indexes are both `int`, so only their names show that they are swapped."""
+    parameters = signatures.get(ast.unparse(call.func), [])
+    for parameter, argument in zip(parameters, map(ast.unparse, call.args), strict=False):
+        if {unit(parameter), unit(argument)} == {"term", "index"}:
+            yield f"passes `{argument}` as `{parameter}`; the order is ({', '.join(parameters)})"
+            return
+
+
 def warnings() -> list[str]:
     """Return the suspicious lines of raft.py, such as `self.voet = 2`, without running it."""
     nodes = list(ast.walk(ast.parse("".join(linecache.getlines(os.path.join(HERE, "raft.py"))))))
     attributes = [node for node in nodes if isinstance(node, ast.Attribute)]
-    read = {node.attr for node in attributes if isinstance(node.ctx, ast.Load)}
     functions = [node for node in nodes if isinstance(node, ast.FunctionDef)]
+    signatures = {name: [*getattr(kind, "__match_args__", [])] for name, kind in vars(kit).items()}
+    # The kit reads the fields of its own types.
+    read = {node.attr for node in attributes if isinstance(node.ctx, ast.Load)}
+    read.update(vars(kit.Log(0, 0, [])), *signatures.values())
+    for function in functions:
+        match [parameter.arg for parameter in function.args.args]:
+            case ["self", *others]:
+                signatures[f"self.{function.name}"] = others
     fields = {*STATE, *FIELDS, "snap", "incoming", *vars(kit.Progress(0))}
     methods = {f"self.{function.name}" for function in functions if not function.decorator_list}
     methods |= {
@@ -421,7 +451,8 @@ def warnings() -> list[str]:
             case ast.Assign(value=ast.UnaryOp(ast.UAdd())):
                 yield "has `=+`, which only assigns; did you mean `+=`?"
             case ast.Assign([ast.Attribute(attr=name)], ast.UnaryOp(ast.USub())) if name in fields:
-                yield "assigns a negative number; did you mean `-=`?"
+                if " =-" in Place("raft.py", node.lineno, "").source():
+                    yield "assigns a negative number; did you mean `-=`?"
             case ast.Assign([target], value) if ast.unparse(target) == ast.unparse(value):
                 yield f"assigns `{ast.unparse(target)}` to itself"
             case ast.Assign(targets, value) if {"self.votes", "self.heard"} <= set(
@@ -438,6 +469,8 @@ def warnings() -> list[str]:
                 yield "gives all servers the same `Progress` object"
             case ast.Call(ast.Name("Entry"), [_, ast.Constant(str() | bytes())]):
                 yield "creates a command; the `command` of a no-op is None"
+            case ast.Call():
+                yield from argument_problems(node, signatures)
             case ast.If() | ast.BoolOp() | ast.UnaryOp() | ast.Compare():
                 for operand in ast.iter_child_nodes(node):
                     if isinstance(operand, ast.Attribute) and ast.unparse(operand) in methods:

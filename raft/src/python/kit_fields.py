@@ -5,23 +5,39 @@ import json
 import pickle
 import re
 import sys
+from binascii import crc32
 from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
 from enum import Enum
 from functools import cache
-from types import CellType, CodeType, FunctionType, MemberDescriptorType, ModuleType
+from types import (
+    CellType,
+    CodeType,
+    FunctionType,
+    MappingProxyType,
+    MemberDescriptorType,
+    ModuleType,
+)
 from typing import Any
+from weakref import ProxyTypes
 
 from raftkit import Config, Membership
 
 # Fields with this prefix do not affect what a core does, so explorations ignore them.
 IGNORED_PREFIX = "debug_"
 PLAIN_TYPES = {int, bool, float, type(None)}
+VIEW_TYPES: set[type] = {type({}.keys()), type({}.values()), type({}.items())}
 # Objects from these modules belong to the process, and are not a server's state.
 RESOURCE_MODULES = {"logging", "_io", "tempfile", "_thread"}
 # It differs from one process to the next.
 ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+")
 # A report shows this much of a string or of bytes.
 MAX_SHOWN = 24
+# A value that is nested more deeply, as every cycle is, is described as a list of its objects.
+MAX_DEPTH = 10
+# Each round tells apart the objects that differ one reference further away.
+CHECKSUM_ROUNDS = 4
 
 
 @cache
@@ -49,21 +65,20 @@ def constants() -> dict[int, object]:
     return {id(value): value for value in values if type(value) not in PLAIN_TYPES}
 
 
-def describe_fields(value: Any, brief: bool, owners: tuple[int, ...] = ()) -> dict[str, str]:
-    """Describe the attributes that are an object's state."""
+def state_of(value: Any, brief: bool) -> list[tuple[str, Any]]:
+    """Return the attributes that are an object's state."""
     fields = getattr(value, "__dict__", {})
     if names := slots(value.__class__):
         fields = fields | {name: getattr(value, name, None) for name in names}
-    owners += (id(value),)
-    return {
-        name: repr(item) if type(item) in PLAIN_TYPES else describe(item, brief, owners)
+    return [
+        (name, item)
         for name, item in (fields.items() if brief else sorted(fields.items()))
         if not name.startswith(IGNORED_PREFIX) and type(item) not in (Config, Membership)
-    }
+    ]
 
 
-def describe(value: Any, brief: bool = True, owners: tuple[int, ...] = ()) -> str:
-    """Like `repr`, but equal values give equal texts. `owners` are the IDs of what contains it."""
+def outline(value: Any, brief: bool, inner: Callable[[Any], str]) -> str:
+    """Describe one object. `inner` describes those that it refers to."""
     kind: type = type(value)
     if kind in PLAIN_TYPES:
         return repr(value)
@@ -71,37 +86,95 @@ def describe(value: Any, brief: bool = True, owners: tuple[int, ...] = ()) -> st
         return f"{kind.__name__}.{value.name}"
     if isinstance(value, (str, bytes, bytearray)):
         if brief and len(value) > MAX_SHOWN:
-            return describe(value[:MAX_SHOWN]) + "…"
+            return outline(value[:MAX_SHOWN], brief, inner) + "…"
         if isinstance(value, str):
             return json.dumps(value)
         return 'b"' + repr(bytes(value))[2:-1].replace('"', '\\"') + '"' if brief else value.hex()
     if kind is io.BytesIO and not value.closed:
-        return f"BytesIO({describe(value.getvalue(), brief)})"
-    if id(value) in owners:
-        return "..."
+        return f"BytesIO({outline(value.getvalue(), brief, inner)})"
 
-    inner = (*owners, id(value))
     if isinstance(value, (list, tuple, deque, set, frozenset)):
-        items = [describe(item, brief, inner) for item in value]
+        items = [repr(item) if type(item) in PLAIN_TYPES else inner(item) for item in value]
         if isinstance(value, (set, frozenset)):
             return "{" + ", ".join(sorted(items)) + "}" if items else "set()"
         if isinstance(value, tuple):
             return f"({items[0]},)" if len(items) == 1 else f"({', '.join(items)})"
         return f"[{', '.join(items)}]"
-    if isinstance(value, dict):
-        items = [
-            ": ".join([describe(half, brief, inner) for half in pair]) for pair in value.items()
-        ]
+    if kind in VIEW_TYPES:
+        return outline(value.mapping, brief, inner)
+    if isinstance(value, (dict, MappingProxyType)):
+        items = [f"{inner(key)}: {inner(item)}" for key, item in value.items()]
         return "{" + ", ".join(sorted(items)) + "}"
 
     if callable(value) or is_resource(kind):
         return f"<{kind.__name__} {getattr(value, '__name__', 'object')}>"
     if hasattr(value, "__dict__") or slots(kind):
-        fields = describe_fields(value, brief, owners)
-        return f"{kind.__name__}({', '.join(map('='.join, fields.items()))})"
+        items = [
+            f"{name}={item if type(item) in PLAIN_TYPES else inner(item)}"
+            for name, item in state_of(value, brief)
+        ]
+        return f"{kind.__name__}({', '.join(items)})"
     if kind is object and id(value) in constants():
         return f"<object {list(constants()).index(id(value))}>"
     return ADDRESS.sub("", repr(value))
+
+
+def describe_graph(root: object, core: object) -> str:
+    """List the objects that `root` leads to, each once, however they refer to each other.
+
+    A reference is a checksum of its target's text from the previous round. Numbering the objects
+    would not work, because the order of a set depends on their addresses.
+    """
+    objects = [root]
+    checksums = {id(root): 0}
+
+    def refer(value: object) -> str:
+        if value is core:
+            return "..."
+        if id(value) not in checksums:
+            checksums[id(value)] = 0
+            objects.append(value)
+        return f"#{checksums[id(value)]:08x}"
+
+    for _ in range(CHECKSUM_ROUNDS):
+        # `refer` extends the list during the loop.
+        texts = [outline(value, False, refer) for value in objects]
+        for value, text in zip(objects, texts, strict=True):
+            checksums[id(value)] = crc32(text.encode(errors="replace"))
+    return "; ".join([texts[0], *sorted(set(texts))])
+
+
+def describe(value: Any, brief: bool = True, core: object = None) -> str:
+    """Like `repr`, but equal values give equal texts. A reference back to `core` is `...`."""
+    depth = 0
+
+    def nest(item: object) -> str:
+        nonlocal depth
+        if item is core and item is not None:
+            return "..."
+        if depth == MAX_DEPTH:
+            raise RecursionError
+        depth += 1
+        text = outline(item, brief, nest)
+        depth -= 1
+        return text
+
+    def elide(item: object) -> str:
+        return describe(item) if type(item) in (*PLAIN_TYPES, str) else "..."
+
+    try:
+        return nest(value)
+    except RecursionError:
+        if not brief:
+            return describe_graph(value, core)
+        return outline(value, brief, lambda item: outline(item, brief, elide))
+
+
+def describe_fields(core: object, brief: bool) -> dict[str, str]:
+    return {
+        name: repr(item) if type(item) in PLAIN_TYPES else describe(item, brief, core)
+        for name, item in state_of(core, brief)
+    }
 
 
 # What a server and its copy have in common, by ID.
@@ -113,6 +186,18 @@ def is_shared(kind: type) -> bool:
     return is_resource(kind) or issubclass(kind, (type, CodeType))
 
 
+@cache
+def is_copied_wrongly(kind: type) -> bool:
+    """Return whether `pickle` may return a wrong copy of such an object, and raise no exception."""
+    # In a cycle, it adds an object to a set before it restores the fields that the hash uses.
+    if isinstance(kind.__hash__, FunctionType):
+        with suppress(AttributeError, TypeError):
+            hash(object.__new__(kind))
+            return True
+    # It turns a weak proxy into a second copy of the target.
+    return kind in ProxyTypes
+
+
 class Saver(pickle.Pickler):
     def persistent_id(self, value: Any) -> int | None:
         kind: type = type(value)
@@ -122,6 +207,8 @@ class Saver(pickle.Pickler):
 
     def reducer_override(self, value: Any) -> Any:
         kind: type = type(value)
+        if is_copied_wrongly(kind):
+            raise pickle.PicklingError(f"cannot copy a {kind.__name__}")
         # A lambda that refers to the server must refer to the copy.
         if kind is FunctionType and "<" in value.__qualname__:
             SHARED[id(value.__globals__)] = value.__globals__

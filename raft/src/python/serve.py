@@ -169,7 +169,11 @@ class Program:
                 gc.collect(0)
             return {}
         if kind == "copy":
-            self.cores[line["id"]] = copy(self.cores[line["original"]])
+            try:
+                self.cores[line["id"]] = copy(self.cores[line["original"]])
+            except Exception:  # noqa: BLE001
+                # This is not the student's mistake, so there is nothing to explain.
+                return {"error": {"message": "cannot copy this server"}}
             return {}
         if kind == "show":
             return {"fields": self.show(line["id"])}
