@@ -21,6 +21,9 @@ const SLOW_PRESETS: [&str; 1] = ["figure8"];
 /// The name prefix of deliberately broken presets. They run only when requested by name.
 const UNSAFE_PREFIX: &str = "unsafe-";
 
+/// If one of these bounds is not 0, an exploration runs the code of lab 4.
+const LAB4_BOUNDS: [&str; 4] = ["voters", "changes", "transfers", "mode"];
+
 /// The exit code for an incomplete exploration, which is neither a pass nor a failure.
 const INCOMPLETE_EXIT_CODE: u8 = 3;
 
@@ -29,6 +32,14 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     let (program, mut presets) = build_explorer()?;
     if scenario::external::command().is_some() {
         let list = StudentFiles::load(&Workspace::current()?.root)?;
+        for bounds in &arguments.bounds {
+            if !is_in_course(&expand_preset(bounds, &presets), &list) {
+                return Err(CliError::usage(format!(
+                    "cannot explore `{bounds}`: membership changes and leadership transfers need \
+                     lab 4, which this starter does not include"
+                )));
+            }
+        }
         presets.retain(|preset| is_in_course(&preset.bounds, &list));
     }
     if arguments.list {
@@ -70,10 +81,23 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     })
 }
 
-/// Returns whether a course has the code that a preset with these bounds runs. Lab 4's actions
-/// always run the core in Rust, which a Python starter has only as stubs until it gets that lab.
+/// Replaces the name of a preset with its bounds.
+fn expand_preset(bounds: &str, presets: &[PresetLine]) -> String {
+    let words = bounds.split([' ', ',']).map(|word| {
+        let preset = presets.iter().find(|preset| preset.name == word);
+        preset.map_or(word, |preset| preset.bounds.as_str())
+    });
+    Vec::from_iter(words).join(" ")
+}
+
+/// Returns whether a course has the code that these bounds run. Lab 4's actions always run the core
+/// in Rust, which a Python starter has only as stubs until it gets that lab.
 pub fn is_in_course(bounds: &str, list: &StudentFiles) -> bool {
-    let needs_lab4 = bounds.contains("changes=") || bounds.contains("transfers=");
+    let needs_lab4 = LAB4_BOUNDS.iter().any(|key| {
+        // A later value overrides an earlier one.
+        let value = bounds.rsplit(' ').find_map(|word| word.strip_prefix(key)?.strip_prefix('='));
+        value.is_some_and(|value| value.parse::<u64>().is_ok_and(|number| number > 0))
+    });
     !needs_lab4 || list.parts.iter().any(|part| part.lab == "lab4a")
 }
 

@@ -81,7 +81,14 @@ fn the_commands_find_its_files_and_check_its_wheel() -> anyhow::Result<()> {
 fn it_explores_no_lab_that_it_lacks() -> anyhow::Result<()> {
     let prebuilt = StudentFiles::parse(&text(&STARTER.files, labs::student_files::PATH))?;
     let kit = StudentFiles::load(course_root())?;
-    for (bounds, is_lab2) in [("log=1", true), ("changes=1 log=1", false), ("transfers=1", false)] {
+    for (bounds, is_lab2) in [
+        ("log=1", true),
+        ("changes=1 log=1", false),
+        ("transfers=1", false),
+        ("voters=2 log=1", false),
+        ("mode=1 log=1", false),
+        ("changes=1 log=1 changes=0", true),
+    ] {
         assert_eq!(labs::explore::is_in_course(bounds, &prebuilt), is_lab2, "{bounds}");
         assert!(labs::explore::is_in_course(bounds, &kit), "{bounds}");
     }
