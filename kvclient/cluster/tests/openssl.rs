@@ -11,6 +11,7 @@ use tempfile::TempDir;
 fn main() -> ExitCode {
     testkit::run(testkit::tests![
         an_external_ca_issues_and_renews_with_a_key_in_any_format,
+        a_renewal_keeps_the_whole_subject_and_all_names,
         a_ca_that_cannot_issue_a_valid_certificate_replaces_nothing
     ])
 }
@@ -27,7 +28,8 @@ fn openssl(folder: &Path, line: &str) -> String {
 /// Returns a directory with a CA, and a certificate for s1 and the user ann in `node.pem`.
 fn external_ca_folder(create_key: &str, extension: &str) -> TempDir {
     let folder = tempfile::tempdir().expect("a directory");
-    let names = "subjectAltName=DNS:s1.server.raftlab,DNS:server.raftlab,IP:10.0.0.1";
+    let names = "subjectAltName=DNS:s1.server.raftlab,DNS:server.raftlab,IP:10.0.0.1,\
+                 URI:spiffe://corp.example/ann,email:ann@corp.example";
     fs::write(folder.path().join("names"), names).expect("the directory is writable");
     for line in [
         &create_key.replace("FILE", "ca-key.pem"),
@@ -36,7 +38,7 @@ fn external_ca_folder(create_key: &str, extension: &str) -> TempDir {
              {extension}"
         ),
         &create_key.replace("FILE", "node-key.pem"),
-        "req -new -key node-key.pem -subj /CN=ann -out request",
+        "req -new -key node-key.pem -subj /O=staff/O=admins/CN=ann -out request",
         "x509 -req -in request -CA ca.pem -CAkey ca-key.pem -set_serial 2 -extfile names -out \
          node.pem",
     ] {
@@ -77,6 +79,31 @@ fn an_external_ca_issues_and_renews_with_a_key_in_any_format() {
             Authority::open(&path_of("ca.pem"), &path_of("ca-key.pem")).expect("the files match");
         assert!(authority.shareable_key().is_none());
     }
+}
+
+/// Other services may authorize by these: Kubernetes by `O=`, and service meshes by the URI.
+fn a_renewal_keeps_the_whole_subject_and_all_names() {
+    let folder = external_ca_folder(CREATE_SEC1_KEY, "");
+    let path = folder.path();
+    let subject = openssl(path, "x509 -in node.pem -noout -subject");
+    let check_names = || {
+        assert_eq!(openssl(path, "x509 -in node.pem -noout -subject"), subject);
+        let names = openssl(path, "x509 -in node.pem -noout -ext subjectAltName");
+        for name in ["10.0.0.1", "URI:spiffe://corp.example/ann", "email:ann@corp.example"] {
+            assert!(names.contains(name), "{names}");
+        }
+    };
+
+    renew(path, &holders(path).expect("the files are readable"), current_year())
+        .expect("the key is usable");
+    check_names();
+
+    Authority::open(&path.join("ca.pem"), &path.join("ca-key.pem"))
+        .expect("the files match")
+        .reissue(&path.join("node.pem"), &path.join("node-key.pem"), current_year())
+        .expect("the key is usable");
+    check_names();
+    openssl(path, "verify -CAfile ca.pem -purpose sslclient node.pem");
 }
 
 fn a_ca_that_cannot_issue_a_valid_certificate_replaces_nothing() {

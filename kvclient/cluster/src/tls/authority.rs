@@ -30,6 +30,8 @@ const COMMON_NAME: &str = "raftlab cluster authority";
 /// The position of the issuer among the signed fields of a certificate, after the version, the
 /// serial number and the signature algorithm (RFC 5280, section 4.1).
 const ISSUER_FIELD: usize = 3;
+/// The position of the subject, after the issuer and the validity.
+const SUBJECT_FIELD: usize = 5;
 /// The position of the signed fields in a certificate.
 const SIGNED_PART: usize = 0;
 /// The position of the signature in a certificate, after the signed fields and the algorithm.
@@ -202,6 +204,7 @@ impl Authority {
     fn sign(&self, names: &Names, key: &Key, year: i32) -> io::Result<CertificateDer<'static>> {
         let authority = parse(&self.certificate)?;
         let mut params = certificate_params(names.alt_names.clone(), &names.common_name, year)?;
+        params.subject_alt_names.extend(names.other_names.clone());
         // Servers connect to each other, so they need certificates for both roles.
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if names.is_server() {
@@ -221,20 +224,25 @@ impl Authority {
             params.signed_by(key, &Issuer::new(issuer, &self.key)).map_err(io::Error::other)?;
 
         // The issuer must equal the CA's subject byte for byte. rcgen cannot write every name, for
-        // example `DC=corp, DC=example`, so put it in and sign again.
-        self.replace_issuer(draft_certificate.der(), authority.subject().as_raw())
+        // example `DC=corp, DC=example`, so put the names in and sign again.
+        let issuer = authority.subject().as_raw();
+        self.replace_names(draft_certificate.der(), issuer, names.subject.as_deref())
     }
 
-    /// Returns a certificate with another issuer and a new signature. Both arguments are in DER
-    /// format.
-    fn replace_issuer(
+    /// Returns a certificate with another issuer, optionally another subject, and a new signature.
+    /// All arguments are in DER format.
+    fn replace_names(
         &self,
         certificate: &[u8],
         issuer: &[u8],
+        subject: Option<&[u8]>,
     ) -> io::Result<CertificateDer<'static>> {
         let mut parts = split_sequence(certificate)?;
         let mut fields = split_sequence(&parts[SIGNED_PART])?;
         fields[ISSUER_FIELD] = issuer.to_vec();
+        if let Some(subject) = subject {
+            fields[SUBJECT_FIELD] = subject.to_vec();
+        }
         parts[SIGNED_PART] = join_sequence(&fields);
 
         let signature = self.key.sign(&parts[SIGNED_PART]).map_err(io::Error::other)?;

@@ -57,7 +57,7 @@ impl Holder {
         if self.server {
             alt_names.extend([server_name(&self.name), ANY_SERVER.to_owned()]);
         }
-        Names { common_name: self.name.clone(), alt_names }
+        Names { common_name: self.name.clone(), alt_names, ..Names::default() }
     }
 
     fn read(folder: &Path, name: &str) -> io::Result<Holder> {
@@ -154,7 +154,7 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
     let mut replacements = Vec::new();
     for holder in holders {
         let path = holder.certificate_path(folder);
-        let mut names = holder.names();
+        let names = holder.names();
         let key = Key::read(&holder.key_path(folder))?;
         let Ok(old_chain) = read_certificates(&path) else {
             replacements.push(Replacement::prepare(&path, &authority.issue(&names, &key, year)?)?);
@@ -168,8 +168,8 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
             )));
         }
 
-        // The common name is the user, whatever the file is called.
-        names.common_name = common_name(&old_chain[0]);
+        // Only the hosts may change. The subject names the user, whatever the file is called.
+        let names = Names { alt_names: names.alt_names, ..Names::of(&old_chain[0]) };
         let certificate = authority.issue(&names, &key, year)?;
         replacements.push(Replacement::prepare_certificate(&path, &certificate)?);
     }
@@ -208,8 +208,11 @@ pub fn keep_current(folder: &Path, holders: &[Holder], year: i32) -> io::Result<
 /// Whether a certificate with these names and this key can do all that the one in `path` can.
 fn is_renewal(path: &Path, names: &Names, key: &Key) -> bool {
     let Ok(chain) = read_certificates(path) else { return false };
-    let old_names = Names::of(&chain[0]).alt_names;
-    has_key(&chain[0], key) && old_names.iter().all(|name| names.alt_names.contains(name))
+    let old = Names::of(&chain[0]);
+    has_key(&chain[0], key)
+        && old.alt_names.iter().all(|name| names.alt_names.contains(name))
+        && old.subject == names.subject
+        && old.other_names == names.other_names
 }
 
 /// Copies a file to `FILE.old-N`, unless it is missing, is empty or already has such a copy.

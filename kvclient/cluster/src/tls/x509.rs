@@ -1,6 +1,7 @@
 //! Reads the expiry date and the names of certificates.
 
 use crate::tls::ANY_SERVER;
+use rcgen::SanType;
 use rustls::pki_types::CertificateDer;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -41,14 +42,30 @@ pub(crate) fn expiry_times(
 }
 
 /// The names in a certificate.
+#[derive(Default)]
 pub(crate) struct Names {
     pub(crate) common_name: String,
+    /// The whole subject in DER format, if it has more than a common name.
+    pub(crate) subject: Option<Vec<u8>>,
+    /// Host names and IP addresses.
     pub(crate) alt_names: Vec<String>,
+    /// URIs and email addresses, by which other services may know the holder.
+    pub(crate) other_names: Vec<SanType>,
 }
 
 impl Names {
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> Names {
-        Names { common_name: common_name(certificate), alt_names: subject_alt_names(certificate) }
+        let Ok(parsed) = parse(certificate) else { return Names::default() };
+        let subject = parsed.subject();
+        let has_more = subject.iter_attributes().count() > subject.iter_common_name().count();
+        let extension = parsed.subject_alternative_name().ok().flatten();
+        let names = extension.map_or(&[][..], |extension| &extension.value.general_names);
+        Names {
+            common_name: common_name(certificate),
+            subject: has_more.then(|| subject.as_raw().to_vec()),
+            alt_names: names.iter().filter_map(host_to_string).collect(),
+            other_names: names.iter().filter_map(uri_or_email).collect(),
+        }
     }
 
     pub(crate) fn is_server(&self) -> bool {
@@ -91,9 +108,15 @@ pub(crate) fn common_name(certificate: &CertificateDer<'_>) -> String {
 
 /// Returns the host names and IP addresses in a certificate.
 pub(crate) fn subject_alt_names(certificate: &CertificateDer<'_>) -> Vec<String> {
-    let Ok(certificate) = parse(certificate) else { return Vec::new() };
-    let Ok(Some(names)) = certificate.subject_alternative_name() else { return Vec::new() };
-    names.value.general_names.iter().filter_map(host_to_string).collect()
+    Names::of(certificate).alt_names
+}
+
+fn uri_or_email(name: &GeneralName<'_>) -> Option<SanType> {
+    match *name {
+        GeneralName::URI(uri) => uri.try_into().ok().map(SanType::URI),
+        GeneralName::RFC822Name(address) => address.try_into().ok().map(SanType::Rfc822Name),
+        _ => None,
+    }
 }
 
 /// Formats a host name or an IP address. Returns `None` for any other kind of name.
