@@ -3,12 +3,12 @@
 use clap::Parser;
 use grader::cli::{Cli, Command};
 use grader::commands::{
-    adjust, archive, checkout, choose, class, clone, diff, example, locked, publish, release,
-    settle, show,
+    adjust, archive, checkout, choose, class, clone, diff, doctor, example, locked, publish,
+    release, settle, show,
 };
 use grader::grades::lock::Lock;
 use grader::grades::store::Store;
-use grader::{delivery, exam, interview, sandbox, selftest};
+use grader::{delivery, exam, interview, selftest};
 use labs::error::CliError;
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -17,7 +17,7 @@ fn main() -> ExitCode {
     // The sandbox re-executes this binary to act as its watcher and to set up isolation. These
     // commands are internal.
     #[cfg(target_os = "linux")]
-    if let Some(code) = sandbox::inside::serve(std::env::args_os().skip(1)) {
+    if let Some(code) = grader::sandbox::inside::serve(std::env::args_os().skip(1)) {
         return code;
     }
     labs::error::exit_quietly_when_output_closes();
@@ -48,7 +48,7 @@ fn main() -> ExitCode {
         Command::Publish(arguments) => publish::main(&arguments),
         Command::Exam(arguments) => exam::main(&arguments),
         Command::Interview(arguments) => interview::main(&arguments),
-        Command::Doctor => Ok(sandbox::doctor::main()),
+        Command::Doctor => Ok(doctor::main()),
         Command::Selftest(arguments) => selftest::main(&arguments),
         Command::Delivery(command) => delivery::main(&command),
     };

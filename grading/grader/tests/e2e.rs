@@ -23,6 +23,7 @@ fn main() -> std::process::ExitCode {
         builds::failures_of_children_are_reported_in_their_own_words,
         builds::a_checkout_never_runs_code_outside_the_sandbox,
         sandbox::every_protection_works,
+        sandbox::the_doctor_tries_python,
         sandbox::every_protection_works_without_landlock,
         sandbox::test_binary_with_student_code_runs_in_the_sandbox,
         sandbox::the_process_limit_counts_only_the_programs_own,

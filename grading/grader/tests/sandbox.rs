@@ -1,6 +1,6 @@
 //! Tests of `grader::sandbox`: a test program attempts what a student's program must not do.
 
-use crate::support::{error_message, temp_dir, write_file};
+use crate::support::{error_message, run_grade, temp_dir, write_file};
 use grader::runner::workshop::Workshop;
 use grader::sandbox::doctor::examine;
 use grader::sandbox::{Job, Level, LimitKind, Limits, Outcome, Purpose, Sandbox};
@@ -58,6 +58,14 @@ pub(crate) fn every_protection_works() {
         let findings = examine(&sandbox).expect("the attempts can be prepared");
         assert!(findings.iter().all(|finding| finding.works), "{}: {findings:#?}", sandbox.level());
     }
+}
+
+pub(crate) fn the_doctor_tries_python() {
+    // Skip the test if there is no sandbox or no Python.
+    sandboxes();
+    testkit::program("python3");
+    let (code, text) = run_grade(temp_dir(), &["doctor"]);
+    assert!(code == Some(0) && text.contains("Submissions in Python run with /"), "{text}");
 }
 
 /// Makes Landlock fail as it does on gVisor, for this thread and the programs that it starts.

@@ -9,6 +9,7 @@ pub mod class;
 pub mod clone;
 pub mod course_files;
 pub mod diff;
+pub mod doctor;
 pub mod dry_run;
 pub mod example;
 pub mod graded_code;

@@ -1,7 +1,7 @@
 //! Runs a submission's Python core. The judge starts it in the sandbox whenever it needs a process.
 
 use crate::grades::record::Seeds;
-use crate::sandbox::{Job, Limits, Purpose, Sandbox};
+use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use anyhow::{Context, bail};
 use labs::student_files::PYTHON_DIR;
 use labs::targets::Binary;
@@ -18,6 +18,8 @@ const INTERPRETERS: [&str; 3] = ["/usr/bin/python3", "/usr/local/bin/python3", "
 /// Prints the interpreter's path and that of its library, if it is recent enough.
 const PROBE: &str = "import os, sys; assert sys.version_info >= (3, 10); \
                      print(os.path.realpath(sys.executable)); print(os.path.dirname(os.__file__))";
+/// Imports modules that the kit's server needs. Some are shared libraries in some installations.
+const IMPORTS: &str = "import binascii, dataclasses, json, pickle, signal, typing";
 
 /// Returns the command that runs the core of the workspace at `root` in the sandbox, which may use
 /// the empty folder `scratch`.
@@ -27,20 +29,8 @@ pub(crate) fn command(
     limits: Limits,
     scratch: &Path,
 ) -> anyhow::Result<String> {
-    let Installation { interpreter, library } = find_python()?;
-    let folder = root.join(PYTHON_DIR);
-    let job = Job {
-        program: &interpreter,
-        directory: &folder,
-        readable: &[folder.clone(), library],
-        writable: &[],
-        // Lift the output limit, because the core's replies count as output. The judge limits each
-        // reply instead.
-        limits: Limits { output: u64::MAX / 2, ..limits },
-        purpose: Purpose::Run,
-    };
-    let mut command = sandbox.reusable_command(&job, scratch)?;
-    command.args(OPTIONS).arg(root.join(SERVER));
+    let mut command = find_python()?.command(sandbox, &root.join(PYTHON_DIR), limits, scratch)?;
+    command.arg(root.join(SERVER));
 
     let mut words = Vec::new();
     for word in std::iter::once(command.get_program()).chain(command.get_args()) {
@@ -49,11 +39,57 @@ pub(crate) fn command(
     Ok(words.join(" "))
 }
 
+/// Checks that Python starts in the sandbox as it does for a submission. Returns the interpreter.
+pub(crate) fn check(sandbox: &Sandbox) -> anyhow::Result<PathBuf> {
+    let python = find_python()?;
+    let scratch = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let mut command = python.command(sandbox, &python.library, Limits::RUN, scratch.path())?;
+    command.args(["-c", IMPORTS]).env_clear();
+
+    let output = command.output().context("cannot start the sandbox")?;
+    let outcome = Outcome::from_status(output.status);
+    if outcome != Outcome::Code(0) {
+        bail!(
+            "{} fails in the `{}` sandbox ({outcome}): {}\nInstall the system's Python 3.10 or \
+             later (Debian, Ubuntu: apt-get install python3)",
+            python.interpreter.display(),
+            sandbox.level(),
+            String::from_utf8_lossy(&output.stderr).trim()
+        );
+    }
+    Ok(python.interpreter)
+}
+
 /// The paths of a Python installation.
 struct Installation {
     interpreter: PathBuf,
     /// The folder with the standard library.
     library: PathBuf,
+}
+
+impl Installation {
+    /// Returns the command that starts the interpreter in the sandbox, in a folder that it may read.
+    fn command(
+        &self,
+        sandbox: &Sandbox,
+        folder: &Path,
+        limits: Limits,
+        scratch: &Path,
+    ) -> anyhow::Result<Command> {
+        let job = Job {
+            program: &self.interpreter,
+            directory: folder,
+            readable: &[folder.to_owned(), self.library.clone()],
+            writable: &[],
+            // Lift the output limit, because the core's replies count as output. The judge limits
+            // each reply instead.
+            limits: Limits { output: u64::MAX / 2, ..limits },
+            purpose: Purpose::Run,
+        };
+        let mut command = sandbox.reusable_command(&job, scratch)?;
+        command.args(OPTIONS);
+        Ok(command)
+    }
 }
 
 fn find_python() -> anyhow::Result<Installation> {
