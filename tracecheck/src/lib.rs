@@ -23,28 +23,15 @@
 //! - The judge shares no code with the Raft implementation, the network or the service that it
 //!   judges.
 
-mod attempts;
 mod deprecated;
-mod explain;
-mod faults;
-mod fields;
 mod judge_text;
-mod leaders;
-mod messages;
-mod nemesis;
 mod other_formats;
-mod overwrites;
-mod phrase;
-mod recording;
 mod stopwatch;
-mod subjects;
 mod tracing_log;
 mod waivers;
 
-pub mod answers;
 #[doc(hidden)]
 pub mod cli;
-pub mod columns;
 pub mod linear;
 pub mod otlp;
 pub mod outages;
@@ -53,21 +40,23 @@ pub mod read;
 pub mod reference;
 pub mod shiviz;
 pub mod stats;
-pub mod story;
 pub mod view;
 
-pub use columns::{ColumnOptions, columns, columns_of_run};
-pub use explain::{explain_violation, explain_violation_with};
-pub use faults::describe_faults;
+use tracecheck_report::{
+    attempts, explain, fields, leaders, messages, nemesis, overwrites, recording,
+};
+
 pub use judge_text::judge_text;
-pub use overwrites::{Overwrite, Overwrites};
-pub use phrase::{is_rule_declaration, phrase};
 pub use stopwatch::Stopwatch;
-pub use subjects::{Subjects, term_of};
 pub use tracecheck_judge::wording::escape_control;
 pub use tracecheck_judge::{
     End, Judge, LocatedViolation, NotChecked, Offline, Overall, RuleInfo, UnknownRule, Verdict,
     Verdicts, Violation, Witness, is_from_real_cluster, order, rule, rules, sequence,
+};
+pub use tracecheck_report::{
+    ColumnOptions, Overwrite, Overwrites, Subjects, answers, columns, columns_of_run,
+    describe_faults, explain_violation, explain_violation_with, is_rule_declaration, phrase, story,
+    term_of,
 };
 pub use tracecheck_schema as schema;
 pub use tracecheck_schema::text;

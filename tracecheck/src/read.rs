@@ -13,7 +13,7 @@ use std::io::{BufRead, Read};
 use tracecheck_schema::{Action, Header, Line, LineError, Record, SCHEMA};
 use tracecheck_schema::{read_declared_events, read_line};
 
-pub use crate::tracing_log::{NS_PER_LINE, TRACING_KIT};
+pub use tracecheck_report::recording::{NS_PER_LINE, TRACING_KIT};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]

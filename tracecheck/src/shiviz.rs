@@ -5,7 +5,7 @@
 //! counter to increase by one with each of its records, so records are renumbered.
 
 use crate::order::Order;
-use crate::phrase::phrase;
+use crate::phrase;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use tracecheck_schema::{Node, Record, Stamp};

@@ -156,7 +156,8 @@ raftlab-types:
 tracecheck-schema: raftlab-types
 tracecheck-judge: raftlab-types tracecheck-schema
 tracecheck-rules: tracecheck-judge tracecheck-schema
-tracecheck: tracecheck-judge tracecheck-rules tracecheck-schema raftlab-table
+tracecheck-report: tracecheck-judge tracecheck-schema
+tracecheck: tracecheck-judge tracecheck-report tracecheck-rules tracecheck-schema raftlab-table
 labrpc: raftlab-tokio tracecheck-schema
 labrpc-sim: labrpc labrpc-interpose raftlab-tokio raftlab-types
 labrpc-interpose:
@@ -184,9 +185,9 @@ monitors: labrpc raftlab-types scenario tracecheck-judge
 raft-tables: labrpc labrpc-sim monitors raft scenario tracecheck-judge
 raft-explore: labrpc raft raft-tables raftlab-types scenario
 raft-external: labrpc labrpc-sim raft scenario
-raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raft-external raft-tables raftlab-types scenario tracecheck
+raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raft-external raft-tables raftlab-types scenario tracecheck-report
 kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-tables raft-wal scenario tracecheck
-scenario: raftlab-tokio raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose labrpc-sim
+scenario: raftlab-tokio raftlab-types tracecheck-report tracecheck-schema labrpc labrpc-interpose labrpc-sim
 labs: scenario tracecheck labrpc raftlab-table
 mutants: labs
 quiz: labs mutants scenario tracecheck

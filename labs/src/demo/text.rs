@@ -6,7 +6,7 @@ use super::recording::{BrokenRule, Recording};
 use super::story::{Line, Scene, Story};
 use super::views::ClusterView;
 use crate::layout::{WIDTH, paragraph};
-use owo_colors::OwoColorize;
+use anstyle::{AnsiColor, Style};
 use std::ops::Range;
 use tracecheck::columns::Table;
 use tracecheck::schema::{Event, Kind, Node, Record, Stamp};
@@ -210,11 +210,15 @@ impl Demo<'_> {
     }
 
     fn bold(&self, text: &str) -> String {
-        if self.color { text.bold().to_string() } else { text.to_owned() }
+        self.paint(Style::new().bold(), text)
     }
 
     fn alarm(&self, text: &str) -> String {
-        if self.color { text.red().bold().to_string() } else { text.to_owned() }
+        self.paint(AnsiColor::Red.on_default().bold(), text)
+    }
+
+    fn paint(&self, style: Style, text: &str) -> String {
+        if self.color { format!("{style}{text}{style:#}") } else { text.to_owned() }
     }
 }
 

@@ -48,8 +48,13 @@ const GRADED_TESTS: &str = "tests/labs/";
 const GRADED_TESTS_FILE: &str = "tests/labs.rs";
 /// (text, replacement) pairs for text in the graded tests that refers to the kit's own tests, which
 /// are in modules named `kit`.
-const REPLACEMENTS: [(&str, &str); 3] =
-    [("\npub(crate) mod kit;\n", ""), ("\nmod kit;\n", "\n"), ("kit::tests()", "Vec::new()")];
+const REPLACEMENTS: [(&str, &str); 5] = [
+    ("\n#[cfg(test)]\npub(crate) mod kit;\n", ""),
+    ("\n#[cfg(test)]\nmod kit;\n", "\n"),
+    ("\npub(crate) mod kit;\n", ""),
+    ("\nmod kit;\n", "\n"),
+    ("kit::tests()", "Vec::new()"),
+];
 
 /// Returns the files that students get, unchanged except for [`REPLACEMENTS`].
 pub(crate) fn select(kit: &Files, has_store: bool) -> Files {

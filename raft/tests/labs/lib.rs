@@ -8,7 +8,9 @@ mod clients;
 mod cluster;
 mod dimensions;
 mod explore;
+mod golden;
 pub mod harness;
+#[cfg(test)]
 mod kit;
 mod lab2a;
 mod lab2b;
@@ -30,6 +32,12 @@ use std::process::ExitCode;
 
 /// Runs the tests that the command line selects.
 pub fn main() -> ExitCode {
+    // Some of the kit's tests start this program again with `--raftlab`, to run the scenarios.
+    #[cfg(test)]
+    if std::env::args().nth(1).is_none_or(|word| word != "--raftlab") {
+        return scenario::main(&[], kit::tests());
+    }
+
     #[cfg(feature = "external")]
     raft_external::install();
     #[cfg(not(feature = "external"))]
@@ -53,11 +61,9 @@ pub fn main() -> ExitCode {
                 .unwrap_or_else(|| record::record_as_script(name, seed))
         },
     };
-    scenario::main_with(
-        &scenarios(),
-        kit::tests().into_iter().chain(mine::tests()).collect(),
-        Some(&tools),
-    )
+    let scenarios = scenarios();
+    let extra_tests = golden::tests(&scenarios).into_iter().chain(mine::tests());
+    scenario::main_with(&scenarios, extra_tests.collect(), Some(&tools))
 }
 
 /// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.

@@ -10,4 +10,3 @@ mod tags;
 pub(crate) use entry::{Entry, Moment, sort};
 pub(crate) use nodes::Nodes;
 pub(crate) use records::{Conversion, convert};
-pub use records::{NS_PER_LINE, TRACING_KIT};

@@ -4,16 +4,11 @@ use super::entry::{Entry, Moment, find_reset, sort};
 use super::events::{self, Events, has_evidence};
 use super::nodes::Nodes;
 use std::collections::BTreeMap;
+use tracecheck_report::recording::{NS_PER_LINE, TRACING_KIT};
 use tracecheck_schema::{
     Action, Durability, Event, Fields, Header, KitEvent, Node, Record, RunId, SCHEMA, Stamp,
 };
 use xxhash_rust::xxh3::Xxh3Default;
-
-/// The `kit` in the header of a converted DistributedClocks log.
-pub const TRACING_KIT: &str = "DistributedClocks/tracing";
-
-/// A DistributedClocks log has no times, so each line counts as one second.
-pub const NS_PER_LINE: u64 = 1_000_000_000;
 
 /// The tags that the library itself records.
 const CREATE_TRACE: &str = "CreateTrace";

@@ -87,7 +87,7 @@ impl AnswerData {
             data.bars.push(ShownBar(kind, row, from, to, label, term, subject));
         }
 
-        if let Some(Comparison { answer, continuations }) = comparison {
+        if let Some(Comparison { answer, continuations, .. }) = comparison {
             data.comparison = vec![data.convert(answer, &indexes)];
             if let Some([earlier, own]) = continuations {
                 // Do not link the earlier run's lines to this page's events, because that run uses

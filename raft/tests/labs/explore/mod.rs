@@ -16,6 +16,7 @@
 //! single-threaded, so its order and its counterexample are the same on every machine. Rejected:
 //! Stateright, which clones and hashes whole states in an order that depends on thread scheduling.
 
+#[cfg(test)]
 pub(crate) mod kit;
 
 use crate::harness::simulate_without_servers;

@@ -1,10 +1,10 @@
 //! Tests of the kit itself. Students are not graded on them, and a starter has no `kit` module.
+//! Run them with `cargo test -p raft-labs`.
 
 mod attacks;
 mod batching;
 mod burst;
 mod evidence;
-mod golden;
 mod harmless;
 mod idle;
 mod leaving;
@@ -71,7 +71,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     let with_prefix = |prefix: &'static str, tests: &'static [(&str, Test)]| {
         tests.iter().map(move |(name, test)| extra_test(format!("{prefix}{name}"), *test))
     };
-    let mut tests = golden::tests(&crate::scenarios());
+    let mut tests = Vec::new();
     tests.extend(with_prefix("kit_", kit_tests));
     tests.extend(with_prefix("kit_", attacks::TESTS));
     tests.extend(idle::tests());

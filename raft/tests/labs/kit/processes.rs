@@ -16,7 +16,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use tracecheck::read::Reader;
+use trace_tools::read::Reader;
 use tracecheck::{Offline, Verdict};
 
 /// The timeout after which a process is considered hung.

@@ -1,9 +1,8 @@
 //! Formats a violation for the user: what happened, the rule, what should have happened, and the
 //! witnesses in columns.
 
-use crate::columns::{ColumnOptions, Margin, render, wrap};
+use crate::columns::{ColumnOptions, Margin, bold, render, wrap};
 use crate::{Overwrite, Violation};
-use owo_colors::OwoColorize;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use tracecheck_schema::{Record, Stamp};
@@ -30,7 +29,7 @@ pub fn explain_violation_with<'a>(
     explain_with_margin(violation, records, &BTreeMap::new(), options, Margin::Seconds)
 }
 
-pub(crate) fn explain_with_margin<'a>(
+pub fn explain_with_margin<'a>(
     violation: &Violation,
     records: impl Fn(Stamp) -> Option<&'a Record>,
     overwrites: &BTreeMap<Stamp, Overwrite>,
@@ -73,7 +72,7 @@ fn push_paragraph(out: &mut String, head: &str, text: &str, options: &ColumnOpti
     let width = options.width.saturating_sub(indent + 1).max(MIN_TEXT_WIDTH);
     for (index, line) in wrap(text, width).iter().enumerate() {
         let prefix = if index == 0 { head.to_owned() } else { " ".repeat(indent) };
-        let prefix = if options.color { prefix.bold().to_string() } else { prefix };
+        let prefix = if options.color { bold(&prefix) } else { prefix };
         let _ = writeln!(out, "{prefix} {line}");
     }
 }

@@ -5,8 +5,8 @@
 
 use crate::overwrites::{Overwrite, Overwrites};
 use crate::phrase::phrase_within;
-use crate::read::NS_PER_LINE;
-use owo_colors::{AnsiColors, OwoColorize};
+use crate::recording::NS_PER_LINE;
+use anstyle::{AnsiColor, Style};
 use std::collections::BTreeMap;
 pub use tracecheck_judge::cells::wrap;
 use tracecheck_judge::placement::{Placement, placement};
@@ -54,7 +54,8 @@ pub fn columns_of_run(run: &[Record], records: &[&Record], options: &ColumnOptio
 
 /// What the first column shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Margin {
+#[doc(hidden)]
+pub enum Margin {
     Seconds,
     /// The lines of a DistributedClocks log, which has no times.
     Lines,
@@ -215,22 +216,23 @@ impl<'a> Table<'a> {
 
         for (index, part) in wrap(note, width).iter().enumerate() {
             let marker = if index == 0 { "^ " } else { "  " };
-            let part = if self.options.color { part.bold().to_string() } else { part.clone() };
+            let part = if self.options.color { bold(part) } else { part.clone() };
             push_line(out, &format!(">{:w$}{marker}{part}", "", w = indent.saturating_sub(1)));
         }
     }
 
     fn paint(&self, column: usize, text: &str) -> String {
-        const COLORS: [AnsiColors; 6] = [
-            AnsiColors::Cyan,
-            AnsiColors::Yellow,
-            AnsiColors::Green,
-            AnsiColors::Magenta,
-            AnsiColors::BrightBlue,
-            AnsiColors::BrightRed,
+        const COLORS: [AnsiColor; 6] = [
+            AnsiColor::Cyan,
+            AnsiColor::Yellow,
+            AnsiColor::Green,
+            AnsiColor::Magenta,
+            AnsiColor::BrightBlue,
+            AnsiColor::BrightRed,
         ];
         if self.options.color {
-            text.color(COLORS[column % COLORS.len()]).to_string()
+            let style = COLORS[column % COLORS.len()].on_default();
+            format!("{style}{text}{style:#}")
         } else {
             text.to_owned()
         }
@@ -251,4 +253,9 @@ pub(crate) fn format_seconds(t_ns: u64) -> String {
 fn push_line(out: &mut String, line: &str) {
     out.push_str(line.trim_end());
     out.push('\n');
+}
+
+pub(crate) fn bold(text: &str) -> String {
+    let style = Style::new().bold();
+    format!("{style}{text}{style:#}")
 }

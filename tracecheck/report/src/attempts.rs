@@ -9,13 +9,13 @@ use tracecheck_schema::{Action, Event, Header, Kind, Record, Role, Says, Server,
 
 /// A round of pre-votes or an election. Numbers are positions of records.
 #[derive(Clone, Debug)]
-pub(crate) struct Attempt {
-    pub(crate) candidate: Server,
-    pub(crate) term: Term,
-    pub(crate) phase: Phase,
-    pub(crate) start: usize,
+pub struct Attempt {
+    pub candidate: Server,
+    pub term: Term,
+    pub phase: Phase,
+    pub start: usize,
     /// `None` if the trace ends first.
-    pub(crate) end: Option<End>,
+    pub end: Option<End>,
     state_at_start: Option<State>,
     /// The first message that may have ended it, where no state shows whether it did.
     threat: Option<usize>,
@@ -25,20 +25,20 @@ pub(crate) struct Attempt {
 
 /// What a candidate asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Phase {
+pub enum Phase {
     PreVote,
     Election,
 }
 
 /// Where and how an attempt ended.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct End {
-    pub(crate) position: usize,
-    pub(crate) ending: Ending,
+pub struct End {
+    pub position: usize,
+    pub ending: Ending,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub enum Ending {
     Won,
     /// The pre-vote led to an election.
     Passed,
@@ -67,7 +67,7 @@ struct Progress {
 
 /// Follows the attempts of all servers.
 #[derive(Clone, Debug)]
-pub(crate) struct Attempts {
+pub struct Attempts {
     all: Vec<Attempt>,
     servers: BTreeMap<Server, Progress>,
     /// The index of the latest election by candidate and term.
@@ -77,7 +77,7 @@ pub(crate) struct Attempts {
 }
 
 impl Attempts {
-    pub(crate) fn new(header: &Header) -> Attempts {
+    pub fn new(header: &Header) -> Attempts {
         Attempts {
             all: Vec::new(),
             servers: BTreeMap::new(),
@@ -88,7 +88,7 @@ impl Attempts {
     }
 
     /// Adds the next record, and returns the attempt that it begins.
-    pub(crate) fn observe(&mut self, position: usize, record: &Record) -> Option<&Attempt> {
+    pub fn observe(&mut self, position: usize, record: &Record) -> Option<&Attempt> {
         let count = self.all.len();
         if let Event::Crash { server_id } | Event::ServerStart { server_id } = record.event {
             self.end(server_id, position, Ending::Stopped);
@@ -104,7 +104,7 @@ impl Attempts {
     }
 
     /// Returns all attempts in order, with only those endings that the records prove.
-    pub(crate) fn finish(mut self, recording: &Recording, last_position: usize) -> Vec<Attempt> {
+    pub fn finish(mut self, recording: &Recording, last_position: usize) -> Vec<Attempt> {
         for attempt in &mut self.all {
             if attempt.end.is_none() {
                 attempt.has_rival = attempt.term < self.first_uncontested_term;
@@ -243,12 +243,12 @@ impl Attempts {
 }
 
 impl Attempt {
-    pub(crate) fn ending(&self) -> Option<Ending> {
+    pub fn ending(&self) -> Option<Ending> {
         self.end.map(|end| end.ending)
     }
 
     /// Whether the record at this position comes before the attempt's end.
-    pub(crate) fn is_in_time(&self, position: usize) -> bool {
+    pub fn is_in_time(&self, position: usize) -> bool {
         self.end.is_none_or(|end| position <= end.position)
     }
 

@@ -19,7 +19,7 @@ const NO_END: &str = "it may have ended without a record";
 /// What a bar stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum BarKind {
+pub enum BarKind {
     Leader,
     NoLeader,
     Fault,
@@ -31,22 +31,22 @@ pub(crate) enum BarKind {
 
 /// A period between two records.
 #[derive(Clone, Debug)]
-pub(crate) struct Bar {
-    pub(crate) kind: BarKind,
+pub struct Bar {
+    pub kind: BarKind,
     /// The name of its row on the time axis.
-    pub(crate) row: String,
-    pub(crate) from: usize,
+    pub row: String,
+    pub from: usize,
     /// `None` if it lasts until the trace ends.
-    pub(crate) to: Option<usize>,
+    pub to: Option<usize>,
     /// What happened, in a few words.
-    pub(crate) label: String,
+    pub label: String,
     /// Why its length is uncertain, if it is.
-    pub(crate) caveat: Option<&'static str>,
+    pub caveat: Option<&'static str>,
     /// The server that leads or has the fault.
-    pub(crate) server: Option<Server>,
+    pub server: Option<Server>,
     /// The leader's term, or 0.
-    pub(crate) term: Term,
-    pub(crate) op: Option<Op>,
+    pub term: Term,
+    pub op: Option<Op>,
     pub(super) group: Option<GroupId>,
 }
 
@@ -76,7 +76,8 @@ fn bar_of_group(kind: BarKind, group: Option<GroupId>, from: usize, label: Strin
 impl Inquiry<'_> {
     /// Returns the periods in which a server considered itself the leader, and those in which none
     /// did, by cluster and then by time.
-    pub(crate) fn leadership_bars(&self) -> Vec<Bar> {
+    #[doc(hidden)]
+    pub fn leadership_bars(&self) -> Vec<Bar> {
         let mut bars = Vec::new();
         for (group, start) in self.cluster_starts() {
             // The gap that follows the leaders so far, unless one of them lasts to the end.
@@ -168,7 +169,8 @@ impl Inquiry<'_> {
         terms
     }
 
-    pub(crate) fn fault_bars(&self) -> Vec<Bar> {
+    #[doc(hidden)]
+    pub fn fault_bars(&self) -> Vec<Bar> {
         let mut bars = Vec::new();
         // A page can start after the last record.
         for period in self.faults.iter().filter(|period| period.from < self.records.len()) {
@@ -198,7 +200,8 @@ impl Inquiry<'_> {
 
     /// Returns a bar for each operation, in the row of its client. If the client wrote no trace,
     /// the bar is in the row of the server that the request reached.
-    pub(crate) fn operation_bars(&self) -> Vec<Bar> {
+    #[doc(hidden)]
+    pub fn operation_bars(&self) -> Vec<Bar> {
         let mut bars = Vec::new();
         for op in self.operations() {
             let start = self.start_of(op);

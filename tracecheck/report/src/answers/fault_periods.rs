@@ -8,7 +8,7 @@ use tracecheck_schema::{Event, KitEvent, Record, Server};
 /// The kind of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Fault {
+pub enum Fault {
     Down,
     Paused,
     Cut,
@@ -17,14 +17,14 @@ pub(crate) enum Fault {
 /// A fault between the events at indexes `from` and `to`. `to` is `None` if the fault lasts until
 /// the end.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct FaultPeriod {
+pub struct FaultPeriod {
     #[serde(skip)]
-    pub(crate) server: Server,
-    pub(crate) fault: Fault,
-    pub(crate) from: usize,
-    pub(crate) to: Option<usize>,
+    pub server: Server,
+    pub fault: Fault,
+    pub from: usize,
+    pub to: Option<usize>,
     /// For example `cut off from s2 and s3`.
-    pub(crate) text: String,
+    pub text: String,
     /// The start time. Several links can be cut at the same time, each with a separate event.
     #[serde(skip)]
     start_ns: u64,
@@ -39,7 +39,7 @@ struct Moment {
 
 /// Collects the periods from the records of a run.
 #[derive(Default)]
-pub(crate) struct Faults {
+pub struct Faults {
     servers: Vec<Server>,
     /// The cut links, as (sender, receiver) pairs.
     cut: BTreeSet<(Server, Server)>,
@@ -50,13 +50,13 @@ pub(crate) struct Faults {
 }
 
 impl Faults {
-    pub(crate) fn new(servers: &[Server]) -> Faults {
+    pub fn new(servers: &[Server]) -> Faults {
         let servers = servers.to_vec();
         Faults { servers, ..Faults::default() }
     }
 
     /// Adds the record with this index.
-    pub(crate) fn add(&mut self, index: usize, record: &Record) {
+    pub fn add(&mut self, index: usize, record: &Record) {
         let now = Moment { index, t_ns: record.t_ns };
 
         // Any record of a new incarnation shows that its server is up again. The record of the
@@ -170,7 +170,7 @@ impl Faults {
     }
 
     /// Returns all faults, ordered by start time.
-    pub(crate) fn finish(self) -> Vec<FaultPeriod> {
+    pub fn finish(self) -> Vec<FaultPeriod> {
         let mut periods: Vec<FaultPeriod> =
             self.ended.into_iter().chain(self.current.into_values()).collect();
         periods.sort_by_key(|period| (period.from, period.server, period.fault));

@@ -4,12 +4,18 @@
 use std::collections::BTreeSet;
 use tracecheck_schema::{Action, Event, Header, Record, Trace};
 
+/// The `kit` in the header of a converted DistributedClocks log.
+pub const TRACING_KIT: &str = "DistributedClocks/tracing";
+
+/// A DistributedClocks log has no times, so each line counts as one second.
+pub const NS_PER_LINE: u64 = 1_000_000_000;
+
 /// A recorder may read a real clock for each record of a step. No timeout is this short.
-pub(crate) const MAX_STEP_NS: u64 = 1_000_000;
+pub const MAX_STEP_NS: u64 = 1_000_000;
 
 /// The kinds of records that a trace is known to have.
 #[derive(Clone, Debug)]
-pub(crate) struct Recording {
+pub struct Recording {
     is_from_kit: bool,
     actions: BTreeSet<Action>,
     has_states: bool,
@@ -17,7 +23,7 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    pub(crate) fn new(header: &Header) -> Recording {
+    pub fn new(header: &Header) -> Recording {
         Recording {
             is_from_kit: header.is_from_kit(),
             actions: BTreeSet::new(),
@@ -26,30 +32,30 @@ impl Recording {
         }
     }
 
-    pub(crate) fn observe(&mut self, record: &Record) {
+    pub fn observe(&mut self, record: &Record) {
         self.actions.insert(record.event.action());
         self.has_causes |= record.cause.is_some();
         self.has_states |= record.server().is_some() && record.state.is_some();
     }
 
     /// Whether every event of this kind is recorded. A recorder writes an event always or never.
-    pub(crate) fn has(&self, action: Action) -> bool {
+    pub fn has(&self, action: Action) -> bool {
         self.is_from_kit || self.actions.contains(&action)
     }
 
     /// Whether every arrival of this kind is recorded, and names the message that has arrived.
-    pub(crate) fn links(&self, arrival: Action) -> bool {
+    pub fn links(&self, arrival: Action) -> bool {
         self.is_from_kit || (self.has_causes && self.has(arrival))
     }
 
     /// Whether any record has the state of a Raft server.
-    pub(crate) fn has_states(&self) -> bool {
+    pub fn has_states(&self) -> bool {
         self.has_states
     }
 }
 
 /// Whether a record shows that its server runs Raft.
-pub(crate) fn is_raft(record: &Record) -> bool {
+pub fn is_raft(record: &Record) -> bool {
     let is_raft_event = match record.event {
         Event::CoordFail { .. }
         | Event::AppendEntry { .. }

@@ -8,7 +8,7 @@ use tracecheck_judge::wording::escape_control;
 use tracecheck_schema::{EntryId, Event, KitEvent};
 
 /// Returns the name and the value of each field, without control characters.
-pub(crate) fn describe(event: &Event, subjects: &Subjects) -> Vec<(String, String)> {
+pub fn describe(event: &Event, subjects: &Subjects) -> Vec<(String, String)> {
     let mut texts = Vec::new();
     for (name, value) in body(event) {
         let text =
@@ -85,7 +85,7 @@ fn shorten_digest(digest: u64) -> String {
 }
 
 /// Formats any value without the punctuation of JSON.
-pub(crate) fn format_value(value: &Value) -> String {
+pub fn format_value(value: &Value) -> String {
     let parts: Vec<String> = match value {
         Value::Null => Vec::new(),
         Value::String(text) => return text.clone(),

@@ -13,14 +13,17 @@ mod difference;
 mod election_timer;
 mod elections;
 mod exchanges;
-pub(crate) mod fault_periods;
+#[doc(hidden)]
+pub mod fault_periods;
 mod inquiry;
 mod operation;
 mod responses;
 mod summary;
-pub(crate) mod timeline;
+#[doc(hidden)]
+pub mod timeline;
 
 pub use answer::{Answer, Line};
 pub use difference::{Comparison, Difference, first_difference};
-pub(crate) use inquiry::Background;
+#[doc(hidden)]
+pub use inquiry::Background;
 pub use inquiry::Inquiry;

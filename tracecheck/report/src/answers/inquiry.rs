@@ -8,8 +8,7 @@ use crate::columns::format_seconds;
 use crate::leaders::Leaders;
 use crate::messages::{LostMessage, causes, lost_messages};
 use crate::overwrites::{Overwrite, Overwrites};
-use crate::read::TRACING_KIT;
-use crate::recording::Recording;
+use crate::recording::{Recording, TRACING_KIT};
 use crate::subjects::Subjects;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
@@ -20,21 +19,22 @@ use tracecheck_schema::{Action, Event, GroupId, Header, Node, Op, Record, Server
 const PRINTED_RESOLUTION_NS: u64 = 100_000;
 
 /// What the earlier records of a run imply for the later ones.
-pub(crate) struct Background {
-    pub(crate) subjects: Subjects,
+#[doc(hidden)]
+pub struct Background {
+    pub subjects: Subjects,
     faults: Faults,
     overwrites: Overwrites,
     pub(super) leaders: Leaders,
-    pub(crate) recording: Recording,
+    pub recording: Recording,
     /// Whether the inquiry covers only the records on a page, and the trace has others.
-    pub(crate) is_partial: bool,
+    pub is_partial: bool,
     /// The voters that each server has used since each of these positions. Empty while its
     /// configuration is joint.
     voters: BTreeMap<Server, BTreeMap<usize, Vec<Server>>>,
 }
 
 impl Background {
-    pub(crate) fn new(header: &Header) -> Background {
+    pub fn new(header: &Header) -> Background {
         let initial = BTreeMap::from([(0, header.voters.clone())]);
         Background {
             subjects: Subjects::default(),
@@ -48,7 +48,7 @@ impl Background {
     }
 
     /// Adds the record at this position. All records before those of the inquiry have position 0.
-    pub(crate) fn add(&mut self, position: usize, record: &Record) -> Option<Overwrite> {
+    pub fn add(&mut self, position: usize, record: &Record) -> Option<Overwrite> {
         self.subjects.observe(&record.event);
         self.faults.add(position, record);
         self.leaders.observe(position, record);
@@ -76,10 +76,14 @@ pub struct Inquiry<'a> {
     /// Whether times are line numbers of a file instead of nanoseconds.
     pub(super) has_line_numbers: bool,
     pub(super) background: Background,
-    pub(crate) causes: Vec<Option<usize>>,
-    pub(crate) lost_messages: Vec<LostMessage>,
-    pub(crate) faults: Vec<FaultPeriod>,
-    pub(crate) subjects: Subjects,
+    #[doc(hidden)]
+    pub causes: Vec<Option<usize>>,
+    #[doc(hidden)]
+    pub lost_messages: Vec<LostMessage>,
+    #[doc(hidden)]
+    pub faults: Vec<FaultPeriod>,
+    #[doc(hidden)]
+    pub subjects: Subjects,
     pub(super) overwrites: BTreeMap<usize, Overwrite>,
     /// The messages that have not arrived, by the position at which they were sent. The value is
     /// the position of the record of the loss, if one certainly belongs to this message.
@@ -103,7 +107,8 @@ impl<'a> Inquiry<'a> {
     }
 
     /// Indexes a part of a run.
-    pub(crate) fn after(
+    #[doc(hidden)]
+    pub fn after(
         mut background: Background,
         header: &'a Header,
         records: &'a [Record],
@@ -157,7 +162,8 @@ impl<'a> Inquiry<'a> {
     }
 
     /// Whether the recorder writes every event of this kind.
-    pub(crate) fn records_all(&self, action: Action) -> bool {
+    #[doc(hidden)]
+    pub fn records_all(&self, action: Action) -> bool {
         self.background.recording.has(action)
     }
 
@@ -171,7 +177,8 @@ impl<'a> Inquiry<'a> {
     }
 
     /// Describes the record at this position in a few words.
-    pub(crate) fn phrase(&self, position: usize) -> String {
+    #[doc(hidden)]
+    pub fn phrase(&self, position: usize) -> String {
         let record = &self.records[position];
         match self.overwrites.get(&position) {
             Some(overwrite) => overwrite.phrase(record),

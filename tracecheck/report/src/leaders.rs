@@ -9,34 +9,34 @@ use tracecheck_schema::{Action, Event, GroupId, Header, Kind, Record, Role, Serv
 
 /// The position and the time of a record.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Moment {
-    pub(crate) position: usize,
-    pub(crate) t_ns: u64,
+pub struct Moment {
+    pub position: usize,
+    pub t_ns: u64,
 }
 
 /// The period in which a server considered itself the leader of a term.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Leadership {
-    pub(crate) server: Server,
-    pub(crate) group: Option<GroupId>,
-    pub(crate) term: Term,
+pub struct Leadership {
+    pub server: Server,
+    pub group: Option<GroupId>,
+    pub term: Term,
     /// The first record that shows it. That may be the arrival of the last vote.
-    pub(crate) first_sign: usize,
+    pub first_sign: usize,
     /// Its CoordElected, or else its first sign.
-    pub(crate) from: Moment,
+    pub from: Moment,
     /// `None` if nothing suggests that it ended.
-    pub(crate) end: Option<End>,
+    pub end: Option<End>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct End {
-    pub(crate) at: Moment,
-    pub(crate) sign: Sign,
+pub struct End {
+    pub at: Moment,
+    pub sign: Sign,
 }
 
 /// What shows that a leadership has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sign {
+pub enum Sign {
     StepDown,
     Crash,
     /// The server does something that the leader of that term would not do.
@@ -48,7 +48,7 @@ pub(crate) enum Sign {
 
 /// Follows the leaders of all groups.
 #[derive(Clone, Debug)]
-pub(crate) struct Leaders {
+pub struct Leaders {
     is_from_kit: bool,
     /// In the order in which they began.
     all: Vec<Leadership>,
@@ -58,7 +58,7 @@ pub(crate) struct Leaders {
 }
 
 impl Leaders {
-    pub(crate) fn new(header: &Header) -> Leaders {
+    pub fn new(header: &Header) -> Leaders {
         Leaders {
             is_from_kit: header.is_from_kit(),
             all: Vec::new(),
@@ -67,21 +67,21 @@ impl Leaders {
         }
     }
 
-    pub(crate) fn all(&self) -> &[Leadership] {
+    pub fn all(&self) -> &[Leadership] {
         &self.all
     }
 
     /// Returns the indexes of the leaderships that the next record may change.
-    pub(crate) fn unsettled(&self) -> impl Iterator<Item = usize> {
+    pub fn unsettled(&self) -> impl Iterator<Item = usize> {
         self.current.values().copied()
     }
 
-    pub(crate) fn group(&self, server: Server) -> Option<GroupId> {
+    pub fn group(&self, server: Server) -> Option<GroupId> {
         self.groups.get(&server).copied()
     }
 
     /// Whether a leadership ended exactly at this end, and not unnoticed at another time.
-    pub(crate) fn is_exact(&self, end: End, recording: &Recording) -> bool {
+    pub fn is_exact(&self, end: End, recording: &Recording) -> bool {
         match end.sign {
             Sign::StepDown => true,
             Sign::Crash => recording.has(Action::CoordStepDown),
@@ -90,7 +90,7 @@ impl Leaders {
         }
     }
 
-    pub(crate) fn observe(&mut self, position: usize, record: &Record) {
+    pub fn observe(&mut self, position: usize, record: &Record) {
         let at = Moment { position, t_ns: record.t_ns };
         match (&record.event, record.server()) {
             (Event::GroupFormed { group, servers }, _) => {
@@ -108,7 +108,7 @@ impl Leaders {
     }
 
     /// Ends the leadership during which a server went down without a record of it.
-    pub(crate) fn add_outage(&mut self, server: Server, t_ns: u64) {
+    pub fn add_outage(&mut self, server: Server, t_ns: u64) {
         let mut own = self.all.iter_mut().filter(|leadership| leadership.server == server);
         if let Some(leadership) = own.rfind(|leadership| leadership.from.t_ns <= t_ns)
             && leadership.end.is_none_or(|end| t_ns < end.at.t_ns || end.sign == Sign::Successor)
@@ -202,7 +202,7 @@ impl Leadership {
 }
 
 /// Returns the term that a record shows its server to lead.
-pub(crate) fn led_term(record: &Record) -> Option<Term> {
+pub fn led_term(record: &Record) -> Option<Term> {
     match (&record.event, record.state) {
         (Event::CoordElected { term, .. }, _) => Some(*term),
         (_, Some(state)) if state.role == Role::Leader => Some(state.term),

@@ -1,14 +1,13 @@
 //! Links arrivals to their causes, and detects lost messages and heartbeats. No rule depends on
 //! this.
 
-use crate::read::TRACING_KIT;
-use crate::recording::{MAX_STEP_NS, Recording};
+use crate::recording::{MAX_STEP_NS, Recording, TRACING_KIT};
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, Event, Header, Index, Kind, Node, Record, Server, Stamp, Term};
 
 /// Returns the index of each record's cause, if it is among these records.
-pub(crate) fn causes(records: &[Record]) -> Vec<Option<usize>> {
+pub fn causes(records: &[Record]) -> Vec<Option<usize>> {
     let mut indexes: FxHashMap<Stamp, usize> = FxHashMap::default();
     let mut causes = Vec::with_capacity(records.len());
     for (index, record) in records.iter().enumerate() {
@@ -25,7 +24,7 @@ pub(crate) fn causes(records: &[Record]) -> Vec<Option<usize>> {
 }
 
 /// Returns the index of the first record of each record's step: what a node does for one input.
-pub(crate) fn steps(header: &Header, records: &[Record]) -> Vec<usize> {
+pub fn steps(header: &Header, records: &[Record]) -> Vec<usize> {
     // The kit gives all records of a step the same time. Line numbers show no steps at all.
     let has_equal_times =
         header.is_from_kit() || header.kit == TRACING_KIT || header.servers.is_empty();
@@ -49,14 +48,14 @@ pub(crate) fn steps(header: &Header, records: &[Record]) -> Vec<usize> {
 
 /// A message that never arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LostMessage {
+pub struct LostMessage {
     /// The index of the send record.
-    pub(crate) sent: usize,
+    pub sent: usize,
     /// The index of the record that reports the loss, if there is one.
-    pub(crate) lost: Option<usize>,
-    pub(crate) to: Node,
+    pub lost: Option<usize>,
+    pub to: Node,
     /// Whether that record cannot be about another message. It names only a link and a kind.
-    pub(crate) is_certain: bool,
+    pub is_certain: bool,
 }
 
 /// A lost message's kind, as given by its loss record, which does not distinguish between kinds of
@@ -82,7 +81,7 @@ struct SentMessage {
 }
 
 /// Returns the messages that never arrived. `causes` contains the index of each record's cause.
-pub(crate) fn lost_messages(
+pub fn lost_messages(
     records: &[Record],
     causes: &[Option<usize>],
     recording: &Recording,
@@ -173,7 +172,7 @@ fn claim(
 /// Identifies heartbeat records: empty AppendEntries that change nothing, their replies, and the
 /// records for creating and handling both.
 #[derive(Default)]
-pub(crate) struct Heartbeats {
+pub struct Heartbeats {
     /// For each link, whether each created but unsent AppendEntries is empty.
     unsent: BTreeMap<(Node, Server), VecDeque<bool>>,
     /// Each server's highest acknowledgement. A heartbeat reply acknowledges nothing new.
@@ -197,7 +196,7 @@ struct Delivery {
 impl Heartbeats {
     /// Marks the record at index `index` if it is part of a heartbeat. If the record reveals that a
     /// message was more than a heartbeat, clears that message's marks.
-    pub(crate) fn mark(
+    pub fn mark(
         &mut self,
         index: usize,
         record: &Record,

@@ -12,24 +12,24 @@ const MAX_LABEL_CHARS: usize = 100;
 
 /// An action of the nemesis, between the positions of two records. They are equal unless it is a
 /// `start…` with a matching `stop…`.
-pub(crate) struct Period {
-    pub(crate) from: usize,
-    pub(crate) to: usize,
-    pub(crate) label: String,
+pub struct Period {
+    pub from: usize,
+    pub to: usize,
+    pub label: String,
 }
 
 /// Returns the event for an action: its `:f`, followed by its value if it has one.
-pub(crate) fn event(action: &str) -> Event {
+pub fn event(action: &str) -> Event {
     Event::Printed { by: Node::Net, line: format!("{PREFIX}{action}") }
 }
 
 /// The inverse of [`event`].
-pub(crate) fn action(event: &Event) -> Option<&str> {
+pub fn action(event: &Event) -> Option<&str> {
     let Event::Printed { by: Node::Net, line } = event else { return None };
     line.strip_prefix(PREFIX)
 }
 
-pub(crate) fn periods(records: &[Record]) -> Vec<Period> {
+pub fn periods(records: &[Record]) -> Vec<Period> {
     let mut periods: Vec<Period> = Vec::new();
     let mut started: BTreeMap<&str, usize> = BTreeMap::new();
     for (position, record) in records.iter().enumerate() {

@@ -246,7 +246,8 @@ impl Inquiry<'_> {
     }
 
     /// Returns whether each record belongs to a heartbeat.
-    pub(crate) fn heartbeats(&self) -> Vec<bool> {
+    #[doc(hidden)]
+    pub fn heartbeats(&self) -> Vec<bool> {
         let mut heartbeats = Heartbeats::default();
         let mut marks = vec![false; self.records.len()];
         let steps = steps(self.header, self.records);

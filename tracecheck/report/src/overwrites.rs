@@ -8,13 +8,13 @@ use tracecheck_schema::{EntryId, Event, Index, Node, Record, Stamp, Term};
 
 /// The first index of each run of entries with the same term, and that term, which is 0 if the
 /// trace does not show it.
-pub(crate) type Runs = Vec<(Index, Term)>;
+pub type Runs = Vec<(Index, Term)>;
 
 /// The terms of the entries in one server's log.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct LogTerms {
-    pub(crate) runs: Runs,
-    pub(crate) last: Index,
+pub struct LogTerms {
+    pub runs: Runs,
+    pub last: Index,
 }
 
 /// The entries that a write has removed from a server's log.
@@ -89,12 +89,12 @@ impl Overwrite {
 
 impl LogTerms {
     /// Returns a log of which only the last entry is known.
-    pub(crate) fn ending_with(last: Index, term: Term) -> LogTerms {
+    pub fn ending_with(last: Index, term: Term) -> LogTerms {
         LogTerms { runs: if last > 0 { vec![(last, term)] } else { Vec::new() }, last }
     }
 
     /// Applies the server's next record, and returns the entries that it removes.
-    pub(crate) fn observe(&mut self, record: &Record) -> Option<Overwrite> {
+    pub fn observe(&mut self, record: &Record) -> Option<Overwrite> {
         match &record.event {
             Event::ServerStart { .. } => {
                 // Start with unknown terms. If there are entries on disk, the next record has them.

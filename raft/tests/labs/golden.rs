@@ -16,11 +16,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tracecheck::phrase;
 
-/// Returns a test for each transcript.
+/// Returns a test for each transcript. Starters have none.
 pub(crate) fn tests(scenarios: &[Scenario]) -> Vec<ExtraTest> {
     let folder = raftlab_cargo::workspace_root().join("raft/tests/labs/scripts/golden");
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let test = |file: PathBuf| {
+    let test = |file: PathBuf| -> ExtraTest {
         let name =
             file.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let scenario = scenarios.iter().copied().find(|scenario| scenario.name == name);
@@ -28,7 +28,7 @@ pub(crate) fn tests(scenarios: &[Scenario]) -> Vec<ExtraTest> {
             Some(scenario) => compare(&transcript(&(scenario.run)(0)), &file),
             None => bail!("{} is not named after a scenario", file.display()),
         };
-        super::extra_test(format!("golden_{}", name.trim_start_matches("lab")), test)
+        (format!("golden_{}", name.trim_start_matches("lab")), Box::new(test))
     };
     let mut files: Vec<PathBuf> = files.collect();
     files.sort();
