@@ -210,3 +210,16 @@ fn sequencer_waits_for_causes_and_skips_lost_ones() {
     );
     assert!(out.contains(&received));
 }
+
+#[test]
+fn the_search_from_the_end_finds_every_partition_point() {
+    for len in 0..70 {
+        for point in 0..=len {
+            assert_eq!(
+                tracecheck::order::partition_point_near_end(len, |index| index < point),
+                point,
+                "{len}"
+            );
+        }
+    }
+}

@@ -249,7 +249,8 @@ impl Chain {
 
 /// Returns how many of the indexes below `len` satisfy `is_before`, which must hold for a prefix of
 /// them. Most lookups are for recent records, so the search starts at the end.
-pub(crate) fn partition_point_near_end(len: usize, is_before: impl Fn(usize) -> bool) -> usize {
+#[doc(hidden)]
+pub fn partition_point_near_end(len: usize, is_before: impl Fn(usize) -> bool) -> usize {
     let mut low = 0;
     let mut high = len;
     let mut step = 1;
@@ -422,21 +423,5 @@ impl Order {
         clock.push((at.node, position));
         clock.sort_unstable();
         Some(clock)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_search_from_the_end_finds_every_partition_point() {
-        for len in 0..70 {
-            for point in 0..=len {
-                assert_eq!(
-                    super::partition_point_near_end(len, |index| index < point),
-                    point,
-                    "{len}"
-                );
-            }
-        }
     }
 }

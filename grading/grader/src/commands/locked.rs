@@ -121,7 +121,7 @@ fn run_sandboxed(
 /// Returns the checkout around this folder: the nearest workspace, or the one of which that is a
 /// copy. What surrounds a checkout must stay unreadable, because it may hold the solution, the seeds
 /// and the grades.
-fn checkout_root(current_dir: &Path) -> &Path {
+pub fn checkout_root(current_dir: &Path) -> &Path {
     let mut workspaces = current_dir
         .ancestors()
         .take_while(|folder| !folder.join("grading/grader").is_dir())
@@ -148,7 +148,7 @@ fn option_value<'a>(arguments: &'a [OsString], option: &str) -> Option<&'a Path>
 }
 
 /// Returns the socket of a program that only runs cores. Elsewhere, `cores` can be a test filter.
-fn cores_socket(arguments: &[OsString]) -> Option<&Path> {
+pub fn cores_socket(arguments: &[OsString]) -> Option<&Path> {
     match arguments {
         [option, command, socket] if option == "--raftlab" && command == "cores" => {
             Some(Path::new(socket))
@@ -273,28 +273,4 @@ pub(crate) fn build_script(host: &str) -> String {
 
 fn grade_path() -> Result<String, CliError> {
     Ok(crate::sandbox::find_helper()?.to_string_lossy().into_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{checkout_root, cores_socket};
-    use labs::files::{self, Files};
-    use std::ffi::OsString;
-
-    #[test]
-    fn a_workspace_around_a_checkout_is_not_part_of_it() {
-        let home = tempfile::tempdir().expect("a folder");
-        let locks = ["Cargo.lock", "ana/Cargo.lock", "ana/.copies/mutants/tree/Cargo.lock"];
-        let locks = Files::from(locks.map(|path| (path.to_owned(), Vec::new())));
-        files::write(&locks, home.path()).expect("the folder is writable");
-        for folder in ["ana", "ana/raft", "ana/.copies/mutants/tree/raft"] {
-            assert_eq!(checkout_root(&home.path().join(folder)), home.path().join("ana"));
-        }
-    }
-
-    #[test]
-    fn a_test_filter_is_not_taken_for_a_socket() {
-        assert!(cores_socket(&["--raftlab", "cores", "/run/s"].map(OsString::from)).is_some());
-        assert!(cores_socket(&["cores", "--nocapture"].map(OsString::from)).is_none());
-    }
 }

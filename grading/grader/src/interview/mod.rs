@@ -7,9 +7,11 @@
 //! question that another student has is replaced, if the quiz has another.
 
 mod generator;
-mod question;
+#[doc(hidden)]
+pub mod question;
 mod sheet;
-mod stored_questions;
+#[doc(hidden)]
+pub mod stored_questions;
 
 use crate::cli::InterviewArguments;
 use crate::commands::graded_code::{GradedCode, graded_result, not_graded_error};
