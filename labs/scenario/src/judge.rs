@@ -107,6 +107,12 @@ pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
     }
 }
 
+/// Returns whether the run's only fault is that it did not exercise a required rule. [`failure`]
+/// may attribute that to an unanswered request.
+pub(crate) fn has_only_missed_rules(scenario: &Scenario, run: &Run) -> bool {
+    from_ending(scenario, run).is_some_and(|failure| failure.kind == CauseKind::Missed)
+}
+
 /// Describes the first request that a Raft core did not answer in its step. The trace then lacks
 /// the vote or the acknowledgement, so a rule would blame the wrong code or the wrong server.
 ///
@@ -261,7 +267,7 @@ fn from_lost_process(turn: Option<Turn>, description: &str) -> Failure {
     let message = format!("At {}, {node}'s process {description}.", seconds(t_ns));
     let expected = "In this mode, each node runs in a separate process, which should always \
                     respond and report what happened. Infinite loops are stopped and reported, so \
-                    only code that bypasses the kit can cause this.";
+                    look for code that bypasses the kit.";
     let rows = vec![Row::new("happened", message), Row::new("should", expected)];
     Failure::new(CauseKind::Stuck, rows, Focus::LastEvents(Some(node)))
 }

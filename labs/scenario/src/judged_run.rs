@@ -111,36 +111,44 @@ pub(crate) fn run_and_judge(
     repeat: RepeatPolicy,
     traces: &TracePolicy,
 ) -> JudgedRun {
-    let run = match run(scenario, seed) {
-        Ok(run) => run,
-        Err(error) => return no_run(scenario, seed, error),
-    };
+    try_run_and_judge(scenario, seed, repeat, traces)
+        .unwrap_or_else(|error| no_run(scenario, seed, error))
+}
+
+/// Returns an error if any run on which the verdict depends has no result.
+fn try_run_and_judge(
+    scenario: &Scenario,
+    seed: u64,
+    repeat: RepeatPolicy,
+    traces: &TracePolicy,
+) -> Result<JudgedRun, GuardError> {
+    let run = run(scenario, seed)?;
 
     // An unimplemented function needs only a one-line report, with no second run and no trace.
     if let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending {
         let report =
             format!("not implemented: {} ({})", stub.what.trim_end_matches('.'), stub.place);
         let text = FailureText { sentence: stub.what.clone(), key: stub.what.clone(), report };
-        return JudgedRun::without_trace(Some(run), CauseKind::NotImplemented, text);
+        return Ok(JudgedRun::without_trace(Some(run), CauseKind::NotImplemented, text));
     }
 
     // Report a failure, unless the run has only missed a required rule that other seeds exercise.
     if let Some(failure) = judge::failure(scenario, &run) {
-        let is_missed_by_chance =
-            failure.kind == CauseKind::Missed && other_seeds_exercise_rules(scenario, seed, &run);
+        let is_missed_by_chance = judge::has_only_missed_rules(scenario, &run)
+            && other_seeds_exercise_rules(scenario, seed, &run)?;
         if !is_missed_by_chance {
-            return investigate(scenario, seed, traces, run, failure);
+            return Ok(investigate(scenario, seed, traces, run, failure));
         }
     }
 
     // The run has passed. If requested, check that the same seed gives the same trace again.
     if repeat == RepeatPolicy::All
-        && let Some(difference) = rerun::find_difference(scenario, seed, &run, None)
+        && let Some(difference) = rerun::find_difference(scenario, seed, &run, None)?
     {
         let failure = Failure::not_reproducible();
-        return failed_run(scenario, seed, traces, run, &failure, Some(difference));
+        return Ok(failed_run(scenario, seed, traces, run, &failure, Some(difference)));
     }
-    passed_run(scenario, seed, run, traces)
+    Ok(passed_run(scenario, seed, run, traces))
 }
 
 /// Repeats a failed run, to check that it is reproducible and to inspect the step that failed.
@@ -158,7 +166,10 @@ fn investigate(
 
     let failure = stranded::explain(&run.records, failure);
     let inspection = Inspection::for_failure(&run, &failure);
-    let difference = rerun::find_difference(scenario, seed, &run, inspection.as_ref());
+    let Ok(difference) = rerun::find_difference(scenario, seed, &run, inspection.as_ref()) else {
+        // The failure stands even without a second run.
+        return failed_run(scenario, seed, traces, run, &failure, None);
+    };
     let fields = match inspection.and_then(Inspection::finish) {
         Some(step) if difference.is_none() => Some(field_changes::render(&step)),
         _ => None,
@@ -172,21 +183,30 @@ fn investigate(
 ///
 /// Decision: the other seeds follow from this one. Rejected: the seeds that the user selected,
 /// because the verdict on a seed would then depend on the command.
-fn other_seeds_exercise_rules(scenario: &Scenario, seed: u64, first_run: &Run) -> bool {
+fn other_seeds_exercise_rules(
+    scenario: &Scenario,
+    seed: u64,
+    first_run: &Run,
+) -> Result<bool, GuardError> {
     // A shrunk run omits faults that only its own seed has.
     if !scenario.seeded || !thread_plan::current().is_default() {
-        return false;
+        return Ok(false);
     }
     let mut missed_rules: Vec<&str> =
         scenario.rules.iter().copied().filter(|id| !judge::is_exercised(first_run, id)).collect();
+    let mut result = Ok(false);
     for offset in 1..SEEDS {
-        let Ok(other_run) = run(scenario, seed.wrapping_add(offset)) else { continue };
-        missed_rules.retain(|id| !judge::is_exercised(&other_run, id));
+        match run(scenario, seed.wrapping_add(offset)) {
+            Ok(other_run) => missed_rules.retain(|id| !judge::is_exercised(&other_run, id)),
+            Err(GuardError::Stuck(_)) => {}
+            // The machine or the kit failed, and this run might have exercised the rules.
+            Err(error) => result = Err(error),
+        }
         if missed_rules.is_empty() {
-            return true;
+            return Ok(true);
         }
     }
-    false
+    result
 }
 
 /// Returns the result of an attempt that produced no run to judge.

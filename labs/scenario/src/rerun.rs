@@ -26,30 +26,26 @@ pub(crate) const EXTERNAL_CAUSES: &str = "A server's answers should depend only 
     loop whose order depends on hashes or addresses. `--apart` replays each server alone.";
 
 /// Reruns the scenario. Returns a description of the first difference between the traces, if any.
+/// An error means that the machine or the kit failed, which says nothing about the code.
 pub(crate) fn find_difference(
     scenario: &Scenario,
     seed: u64,
     first: &Run,
     inspection: Option<&Inspection>,
-) -> Option<String> {
-    let describe_unfinished =
-        |message| format!("The second run with this seed did not finish: {message}");
+) -> Result<Option<String>, GuardError> {
     output::set_repeating(true);
     let second = run_inspected(scenario, seed, inspection);
     output::set_repeating(false);
-    let second = match second {
-        Ok(second) => second,
-        Err(GuardError::KitPanic(panic)) => {
-            return Some(format!("The kit panicked in the second run with this seed: {panic}."));
+    match second {
+        Ok(second) => Ok(compare(first, &second)),
+        Err(GuardError::Stuck(stuck)) => {
+            Ok(Some(format!("The second run with this seed did not finish: {}", stuck.message())))
         }
-        Err(GuardError::Stuck(stuck)) => return Some(describe_unfinished(stuck.message())),
-        Err(GuardError::NoProgress(reason)) => {
-            return Some(describe_unfinished(format!("{reason}.")));
-        }
-        Err(GuardError::NotStarted) => {
-            return Some("There was not enough memory for a second run with this seed.".to_owned());
-        }
-    };
+        Err(error) => Err(error),
+    }
+}
+
+fn compare(first: &Run, second: &Run) -> Option<String> {
     if first.header != second.header {
         return Some("The headers of the two traces differ.".to_owned());
     }

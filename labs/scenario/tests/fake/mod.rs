@@ -34,6 +34,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2b_06_slow", slow),
         scenario("lab2c_09_unanswered", unanswered),
         scenario("lab2d_01_rarely_exercised", rarely_elects),
+        scenario("lab2d_02_busy_machine", busy_machine),
         Scenario { rules: &[], ..scenario("lab3a_01_every_rule", examples::example) },
     ]
 }
@@ -72,13 +73,27 @@ fn first_leader(seed: u64) -> Run {
     judged_run("first_leader", seed, Trace::elected(seed), Ending::Completed)
 }
 
-/// Only every twelfth seed gets as far as an election.
+/// Only every twelfth seed gets as far as an election. Some others leave a request unanswered.
 fn rarely_elects(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     if !seed.is_multiple_of(12) {
         trace.records.truncate(3);
     }
+    if seed % 8 == 3 {
+        let event = KitEvent::Unanswered { kind: Kind::VoteRequest, from: S1 }.encode();
+        trace.push(S3, event, follower(0, None, None), None);
+    }
     judged_run("rarely_exercised", seed, trace, Ending::Completed)
+}
+
+/// Only the first run can be judged. It passes with seed 0, misses its rule with seed 1, and
+/// violates it from seed 3 on.
+fn busy_machine(seed: u64) -> Run {
+    static RUNS: AtomicU64 = AtomicU64::new(0);
+    if RUNS.fetch_add(1, Ordering::Relaxed) > 0 {
+        scenario::external::give_up("The machine is busy".to_owned());
+    }
+    if seed == 1 { rarely_elects(seed) } else { two_leaders(seed) }
 }
 
 /// s3 does not answer a request. From seed 3 on, a rule is broken as well.

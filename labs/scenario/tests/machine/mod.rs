@@ -12,6 +12,7 @@ tests! {
     seeds_after_the_first_failure_are_skipped,
     one_of_ten_seeds_must_exercise_a_rule,
     only_the_first_seed_runs_twice,
+    a_further_run_that_is_not_judged_blames_no_code,
     passing_runs_write_traces_on_request,
     the_judge_detects_a_planted_violation,
     scenarios_may_print,
@@ -162,6 +163,18 @@ fn only_the_first_seed_runs_twice() {
     let verdicts = runs(lines).map(|run| run.verdict);
     use RunVerdict::{NotReproducible, Pass};
     assert_eq!(verdicts.collect::<Vec<_>>(), [NotReproducible, Pass, Pass, Pass]);
+}
+
+/// The further runs repeat a pass, look for a missed rule, and repeat a failure.
+fn a_further_run_that_is_not_judged_blames_no_code() {
+    let traces = temp_dir();
+    let outcomes = ["0", "1", "3"].map(|seed| {
+        let arguments = ["run", "--names", "lab2d_02_busy_machine", "--seed", seed];
+        let run = runs(lines(&arguments, traces.path())).next().expect("there is a run");
+        (run.verdict, run.cause.expect("it does not pass").kind)
+    });
+    let not_judged = (RunVerdict::NotJudged, CauseKind::NotJudged);
+    assert_eq!(outcomes, [not_judged, not_judged, (RunVerdict::Fail, CauseKind::Rule)]);
 }
 
 fn passing_runs_write_traces_on_request() {

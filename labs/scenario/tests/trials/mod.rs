@@ -118,7 +118,7 @@ fn several_filters_select_their_union() {
     for (arguments, expected) in [
         (
             "lab2a_01 lab2a_09 first_leader",
-            "2 passed; 0 failed; 0 ignored; 0 measured; 16 filtered",
+            "2 passed; 0 failed; 0 ignored; 0 measured; 17 filtered",
         ),
         ("lab2a_01 --test-threads 1 lab2a_02 --skip two lab2a_09", "2 passed; 0 failed"),
         ("--exact lab2a_01_first_leader lab2a_09", "1 passed; 0 failed"),
