@@ -119,6 +119,12 @@ fn programs_give_the_same_traces() {
         assert_eq!(Some(run), isolated.get(seed));
     }
 
+    // Graded tests count tasks, so a future that outlives its task must not leave one behind.
+    let moves = |socket| runs("moves_sleeps,moves_calls", "1", socket, folder.path());
+    let in_process = moves(None);
+    assert!(in_process.iter().all(|run| run.verdict == RunVerdict::Pass), "{in_process:?}");
+    assert_eq!(in_process, moves(Some(&socket)));
+
     // A failure has the events of its own turn too.
     let summaries = |socket| {
         let runs = runs("gives_up,spins,blocks", "1", socket, folder.path()).into_iter();

@@ -6,8 +6,10 @@ use labrpc::{Handler, LocalBoxFuture, Packet, println};
 use labrpc_sim::{Link, Sim};
 use scenario::program::{AsyncFunction, Environment, Program, Programs, Start};
 use scenario::{Run, Scenario, judged};
+use std::future::poll_fn;
 use std::hint::black_box;
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 use tarpc::ServerError;
 use tokio::time::{sleep, timeout};
@@ -22,8 +24,17 @@ pub(crate) static PROGRAMS: Programs = Programs {
 };
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let names =
-        ["works", "gives_up", "spins", "blocks", "fakes_crash", "fakes_operation", "writes"];
+    let names = [
+        "works",
+        "gives_up",
+        "spins",
+        "blocks",
+        "fakes_crash",
+        "fakes_operation",
+        "writes",
+        "moves_sleeps",
+        "moves_calls",
+    ];
     let scenario = |name| Scenario {
         name,
         part: "programs",
@@ -60,7 +71,10 @@ fn run(seed: u64) -> Run {
             sim.crash(SERVERS[1].into());
             start(SERVERS[1]);
         }
+        let count_tasks = || sim.tasks().get(&SERVERS[0].into()).map_or(0, |count| *count);
+        let before = count_tasks();
         first.call_async(&PERFORM, name.to_owned()).await;
+        assert!(count_tasks() <= before + 10, "{before} tasks have become {}", count_tasks());
         Ok(())
     };
     judged(setting, |_| {}, main)
@@ -113,6 +127,17 @@ async fn keep_calling(node: Environment, peer: Server) {
     }
 }
 
+/// Starts many futures, each in a task that ends before the future is dropped.
+async fn start_and_move<F: Future + 'static>(new_future: impl Fn() -> F) {
+    for _ in 0..30 {
+        let mut future = Box::pin(new_future());
+        let task = tokio::spawn(async move {
+            poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx).is_pending())).await.then_some(future)
+        });
+        assert!(task.await.is_ok_and(|future| future.is_some()));
+    }
+}
+
 struct PrintsWhenDropped;
 
 impl Drop for PrintsWhenDropped {
@@ -141,6 +166,11 @@ const PERFORM: AsyncFunction<Environment, String, ()> = AsyncFunction {
                     record(Event::Return { op: Op { client_id: 1, op_id: 1 }, outcome });
                 }
                 "writes" => std::fs::write("/dev/null", "state").expect("it cannot write"),
+                "moves_sleeps" => start_and_move(|| sleep(Duration::from_secs(1))).await,
+                "moves_calls" => {
+                    let request = Packet { from: SERVERS[0].into(), stamp: None, body: vec![0] };
+                    start_and_move(|| (node.dial)(SERVERS[1], SERVICE).call(request.clone())).await;
+                }
                 _ => {}
             }
         })

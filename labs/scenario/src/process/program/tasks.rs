@@ -7,7 +7,7 @@
 use super::message::{Action, CallResult, ID_STEP, TaskId, WaitId};
 use labrpc::LocalBoxFuture;
 use labrpc_sim::{Refused, with_budget};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::panic::Location;
 use std::pin::Pin;
@@ -46,6 +46,8 @@ pub(super) struct Tasks {
     /// The timers behind `tokio::time`, each with its wait. Dropping a timer does not notify this
     /// executor, so [`Tasks::drop_unused_alarms`] looks for dropped ones.
     alarms: RefCell<Vec<(Weak<Alarm>, Wait)>>,
+    /// A task that does nothing and never finishes. There is only one, because tests count tasks.
+    placeholder: OnceCell<TaskId>,
     /// The first call to a tokio function that cannot be simulated.
     pub(super) refused_call: Cell<Option<(Refused, &'static Location<'static>)>>,
 }
@@ -209,16 +211,16 @@ impl Tasks {
         drop(task);
         self.drop_unused_alarms();
 
-        // Hand the task's remaining waits to a placeholder task that never finishes. Their futures
-        // have moved to other tasks, which need not poll them again before they complete, and the
-        // proxy needs some task to wake.
-        let mut placeholder = None;
+        // Hand the task's remaining waits to the placeholder. Their futures have moved to other
+        // tasks, which need not poll them again before they complete, and the proxy needs some task
+        // to wake.
         for (wait, state) in self.waits.borrow_mut().iter_mut() {
             if let Some(waiter) = &mut state.waiter
                 && waiter.task == id
             {
-                waiter.task = *placeholder
-                    .get_or_insert_with(|| self.add_spawned(Box::pin(std::future::pending())));
+                waiter.task = *self
+                    .placeholder
+                    .get_or_init(|| self.add_spawned(Box::pin(std::future::pending())));
                 act(Action::Await(*wait, waiter.task));
             }
         }
