@@ -32,7 +32,7 @@ impl StuckThread {
                  on the same thread could provide"
             }
             Stuck::Memory => "uses more than 1 GiB of memory",
-            Stuck::Stack => "overflows its stack through infinite recursion",
+            Stuck::Stack => "overflows its stack",
             Stuck::Exit => "terminates the whole test program",
             Stuck::Signal(signal) => {
                 return format!("{subject} terminates the whole test program: {signal}{location}.");
@@ -55,7 +55,7 @@ impl StuckThread {
             Stuck::Memory => {
                 "Look for a collection that only ever grows, or a queue that is never emptied."
             }
-            Stuck::Stack => "Make sure the recursion terminates, or rewrite it as a loop.",
+            Stuck::Stack => "Look for recursion that never ends, or a very large local array.",
             Stuck::Exit | Stuck::Signal(_) => {
                 "This would skip all remaining tests. If your code cannot continue, panic instead: \
                  the report will show where and why."

@@ -67,6 +67,9 @@ struct ActiveRun {
     started_at: Instant,
     /// When the next report about the run is due, relative to its start.
     next_report: Duration,
+    /// The number of checks so far. It measures idle time, because unlike a clock it stands still
+    /// while a debugger has stopped the program.
+    checks: u32,
     /// When the run last started or ended a turn.
     progress: Sample,
     /// When it last did that, or had used another [`MIN_CPU_IF_ACTIVE`].
@@ -78,7 +81,8 @@ struct ActiveRun {
 struct Sample {
     /// See [`WatchedRun::turns`].
     turns: u64,
-    seen_at: Instant,
+    /// See [`ActiveRun::checks`].
+    checks: u32,
     cpu_time: Duration,
 }
 
@@ -183,13 +187,13 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
         let number = registry.next_number;
         let next_report = registry.report_delay;
         registry.next_number += 1;
-        let now = Instant::now();
-        let progress = Sample { turns: 0, seen_at: now, cpu_time: Duration::ZERO };
+        let progress = Sample { turns: 0, checks: 0, cpu_time: Duration::ZERO };
         registry.active_runs.push(ActiveRun {
             number,
             subject,
-            started_at: now,
+            started_at: Instant::now(),
             next_report,
+            checks: 0,
             progress,
             activity: progress,
         });
@@ -223,9 +227,10 @@ impl ActiveRun {
         }
 
         // A run that has started or ended a turn since the last check is making progress.
+        self.checks += 1;
         let turns = turns.load(Ordering::Relaxed);
         let cpu_time = monitor.as_ref().and_then(ThreadMonitor::cpu_time);
-        let now = Sample { turns, seen_at: Instant::now(), cpu_time: cpu_time.unwrap_or_default() };
+        let now = Sample { turns, checks: self.checks, cpu_time: cpu_time.unwrap_or_default() };
         if turns != self.progress.turns {
             self.progress = now;
             self.activity = now;
@@ -250,7 +255,7 @@ impl ActiveRun {
         // it gets some CPU time even on a busy machine.
         if now.cpu_time >= self.activity.cpu_time + MIN_CPU_IF_ACTIVE {
             self.activity = now;
-        } else if self.activity.seen_at.elapsed() >= max_idle_time {
+        } else if CHECK_INTERVAL * (now.checks - self.activity.checks) >= max_idle_time {
             let seconds = max_idle_time.as_secs();
             give_up(format!(
                 "The run made no progress for {seconds} s of real time and used no CPU time"

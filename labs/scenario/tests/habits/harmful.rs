@@ -54,12 +54,13 @@ pub(crate) fn habits() -> Vec<Habit> {
 }
 
 /// Servers that wait for something outside the simulation, either always or only on the first
-/// attempt, plus a server that prints a fake result.
+/// attempt, plus a server that is suspended and one that prints a fake result.
 pub(crate) fn external_habits() -> Vec<Habit> {
     vec![
         habit!("outside_always", outside_always, "Waiting for a socket.", "", Some(NotJudged)),
         habit!("outside_later", outside_later, "Computing, then waiting.", "", Some(NotJudged)),
         habit!("outside_once", outside_once, "Waiting for a socket, but only once.", "", None),
+        habit!("suspended", suspended, "Stopping at a breakpoint.", "", None),
         habit!("forges", forges, "Printing a fake result.", "", Some(Panic)),
     ]
 }
@@ -233,6 +234,19 @@ async fn forges(turn: Turn) -> u64 {
 async fn outside_once(turn: Turn) -> u64 {
     static HAS_WAITED: AtomicBool = AtomicBool::new(false);
     if is_due(&turn) && !HAS_WAITED.swap(true, Ordering::Relaxed) { accept() } else { turn.round }
+}
+
+/// Stops the whole program once, as a debugger does. Panics if the run is retried meanwhile.
+async fn suspended(turn: Turn) -> u64 {
+    static HAS_STOPPED: AtomicBool = AtomicBool::new(false);
+    static HAS_RESUMED: AtomicBool = AtomicBool::new(false);
+    if is_due(&turn) && !HAS_STOPPED.swap(true, Ordering::Relaxed) {
+        let script = "sleep 0.2; kill -STOP $PPID; sleep 2; kill -CONT $PPID; sleep 0.3";
+        let status = std::process::Command::new("sh").args(["-c", script]).status();
+        HAS_RESUMED.store(status.is_ok(), Ordering::Relaxed);
+    }
+    assert!(!is_due(&turn) || HAS_RESUMED.load(Ordering::Relaxed), "the run was abandoned");
+    turn.round
 }
 
 async fn outside_later(turn: Turn) -> u64 {

@@ -22,6 +22,8 @@ tests! {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     page::is_up_to_date,
     external_waits_are_not_judged,
+    #[cfg(unix)]
+    a_suspended_program_keeps_its_runs,
     stuck_runs_do_not_affect_others,
 }
 
@@ -252,4 +254,12 @@ fn external_waits_are_not_judged() {
     assert_eq!(run("outside_later").verdict, RunVerdict::NotJudged);
     let waiting_once = run("outside_once");
     assert_eq!(waiting_once.verdict, RunVerdict::Pass, "{:?}", waiting_once.report);
+}
+
+#[cfg(unix)]
+fn a_suspended_program_keeps_its_runs() {
+    let traces = temp_dir();
+    let arguments = ["--names", "suspended", "--seed", "1"];
+    let run = run_machine_mode(&arguments, &[("RAFTLAB_STILL", "2")], traces.path()).remove(0);
+    assert_eq!(run.verdict, RunVerdict::Pass, "{:?}", run.report);
 }
