@@ -48,6 +48,22 @@ struct CpuLimit {
     steps: u64,
 }
 
+/// Stops the timer as soon as the code under test returns or panics. Finding the line of a failure
+/// can take longer than a turn may, and interrupting that would deadlock the process.
+struct StopTimer;
+
+impl Drop for StopTimer {
+    fn drop(&mut self) {
+        CPU_LIMIT.with_borrow_mut(|limit| {
+            if let Some(limit) = limit {
+                // A time of zero disarms the timer. After an error, the limit stays in force.
+                let never = Expiration::OneShot(Duration::ZERO.into());
+                let _ = limit.timer.set(never, TimerSetTimeFlags::empty());
+            }
+        });
+    }
+}
+
 /// Counts a step of a search. After each batch, restarts the limits of both processes.
 fn count_step() {
     CPU_LIMIT.with_borrow_mut(|limit| {
@@ -120,7 +136,10 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
         let expiration = Expiration::IntervalDelayed(cpu_time.into(), SIGNAL_INTERVAL.into());
         timer.set(expiration, TimerSetTimeFlags::empty())?;
         CPU_LIMIT.set(Some(CpuLimit { timer, expiration, steps: 0 }));
-        let result = labrpc_sim::run_standalone(|| handler(request.get(16..).unwrap_or_default()));
+        let result = labrpc_sim::run_standalone(|| {
+            let _stop_timer = StopTimer;
+            handler(request.get(16..).unwrap_or_default())
+        });
         timer = CPU_LIMIT.take().expect("it was set above").timer;
 
         // Send what the code has printed, and then its response or the reason why it has failed.

@@ -7,13 +7,13 @@ pub(crate) mod suite;
 
 use crate::{command, temp_dir};
 use labrpc::process::Process;
-use scenario::line::{RunLine, RunVerdict};
+use scenario::line::{CauseKind, RunLine, RunVerdict};
 use std::path::Path;
 
 tests! {
     separate_processes_give_the_same_reports,
     separate_processes_share_no_statics,
-    a_search_may_take_longer_than_its_steps,
+    only_the_steps_count_towards_the_cpu_limit,
     programs_give_the_same_traces,
     programs_cannot_act_for_others,
     hostile::frames_can_arrive_in_pieces,
@@ -98,14 +98,22 @@ fn separate_processes_share_no_statics() {
     assert_eq!(first, hashes_for("4"));
 }
 
-fn a_search_may_take_longer_than_its_steps() {
+/// A whole search takes longer than the limit, and so does finding a failure's line in a backtrace.
+fn only_the_steps_count_towards_the_cpu_limit() {
     let folder = temp_dir();
     let socket = folder.path().join("cores");
     let _cores = cores(&socket);
-    let arguments = ["--raftlab", "run", "--names", "searches", "--seeds", "1", "--cores"];
-    let mut command = command(&arguments, &[ENVIRONMENT[0], ("RAFTLAB_TURN", "15")], folder.path());
-    let runs = crate::reported_runs(&command.arg(socket).output().expect("the suite starts"));
-    assert_eq!(runs[0].verdict, RunVerdict::Pass, "{runs:?}");
+    for (name, turn_ms, expected) in [
+        ("searches", "15", None),
+        ("sleeps", "40", Some(CauseKind::Misused)),
+        ("overflows", "40", Some(CauseKind::Panic)),
+    ] {
+        let arguments = ["--raftlab", "run", "--names", name, "--seeds", "1", "--cores"];
+        let environment = [ENVIRONMENT[0], ("RAFTLAB_TURN", turn_ms)];
+        let output = command(&arguments, &environment, folder.path()).arg(&socket).output();
+        let run = crate::reported_runs(&output.expect("the suite starts")).remove(0);
+        assert_eq!(run.cause.as_ref().map(|cause| cause.kind), expected, "{run:?}");
+    }
 }
 
 fn programs_give_the_same_traces() {

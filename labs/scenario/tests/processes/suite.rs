@@ -25,7 +25,7 @@ macro_rules! scenarios_named {
 }
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    scenarios_named!("echoes" "prints" "panics" "stub" "sleeps" "loops" "recurses" "hoards" "exits" "aborts" "counts" "draws" "searches")
+    scenarios_named!("echoes" "prints" "panics" "overflows" "stub" "sleeps" "loops" "recurses" "hoards" "exits" "aborts" "counts" "draws" "searches")
 }
 
 fn run(name: &'static str, seed: u64) -> Run {
@@ -72,6 +72,7 @@ fn perform(request: &str) -> String {
             labrpc::eprintln!(" and in a hurry");
         }
         "panics" => panic!("there is no entry 7"),
+        "overflows" => _ = black_box(std::time::Duration::MAX) * 2,
         "stub" => labrpc::not_implemented!("Count the votes."),
         "sleeps" => std::thread::sleep(std::time::Duration::from_secs(3)),
         "loops" => while black_box(true) {},
