@@ -266,8 +266,10 @@ fn explored_line(
         ExplorationOutcome::Violation { property, source, sentence, script, run } => {
             let trace = directory.join(format!("{stem}.jsonl"));
             let file = directory.join(format!("{stem}.script"));
+            // A panic's message can have several lines.
+            let comment = sentence.replace('\n', "\n# ");
             let header = format!(
-                "{COUNTEREXAMPLE_HEADER}{property} ({source}):\n# {sentence}.\n# To play it again: \
+                "{COUNTEREXAMPLE_HEADER}{property} ({source}):\n# {comment}.\n# To play it again: \
                  cargo labs play FILE\n"
             );
             std::fs::create_dir_all(directory)

@@ -31,7 +31,7 @@ pub(crate) const FAKE_TOOLS: Tools = Tools {
         let violation = ExplorationOutcome::Violation {
             property: "Log Matching".to_owned(),
             source: "Figure 3".to_owned(),
-            sentence: "the logs differ".to_owned(),
+            sentence: "the logs differ\n  left: 1\n\n right: 2".to_owned(),
             script: "timeout s1 election\n".to_owned(),
             run: Box::new(run_with_unmet_expectation("Figure 3")),
         };
@@ -119,7 +119,12 @@ fn counterexamples_have_separate_files() {
         files,
         ["log.script", "log-servers2-timeouts3.script", "own-servers2-timeouts3.script"]
     );
-    assert!(files.iter().all(|file| directory.path().join(file).is_file()));
+    // A panic's message can have several lines, none of which is a step.
+    for file in files {
+        let script = std::fs::read_to_string(directory.path().join(file)).expect("it exists");
+        let steps: Vec<&str> = script.lines().filter(|line| !line.starts_with('#')).collect();
+        assert_eq!(steps, ["timeout s1 election"]);
+    }
 }
 
 fn empty_explorations_do_not_pass() {
