@@ -45,17 +45,14 @@ pub(crate) fn render(step: &StepFields) -> String {
     };
     let mut out = String::new();
     append_row(&mut out, "fields", &caption);
-
-    // Show the input. It keeps the name of its struct, which `shorten` removes.
-    let name = parse(input).filter(|input| input.open == '{').map_or("", |input| input.name);
-    let input_row = format!("input: {name} {}", shorten(input)).replace("  ", " ");
+    let input_row = format!("input: {}", shorten_with_name(input));
     append_row(&mut out, "", &truncate(&input_row, MAX_ROW_CHARS));
 
     // Give each changed field a row, and collect the others for one last row.
     let sender = value_of("from", &fields(input)).or(value_of("peer", &fields(input)));
-    let initial_fields = fields(initial);
-    let new_fields = fields(after.as_ref().unwrap_or(before));
-    let mut old_fields = fields(before);
+    let initial_fields = core_fields(initial);
+    let new_fields = core_fields(after.as_ref().unwrap_or(before));
+    let mut old_fields = core_fields(before);
     for new in &new_fields {
         if value_of(new.name, &old_fields).is_none() {
             old_fields.push(Field { value: UNSET, ..*new });
@@ -117,7 +114,7 @@ fn compare(old: &str, new: &str, sender: Option<&str>) -> String {
         && parse(old).map(|value| value.name) == parse(new).map(|value| value.name)
         && old_fields.iter().map(|field| field.name).eq(new_fields.iter().map(|field| field.name));
     if !has_same_shape {
-        return format!("{} → {}", shorten(old), shorten(new));
+        return format!("{} → {}", shorten_with_name(old), shorten_with_name(new));
     }
 
     let mut parts = Vec::new();
@@ -145,6 +142,16 @@ fn shorten(text: &str) -> String {
         _ if name == "Some" => content,
         _ if composite.items.len() == 1 && content.starts_with('{') => format!("{name} {content}"),
         _ => format!("{name}({content})"),
+    }
+}
+
+/// Like [`shorten`], but keeps the name of the outermost struct, which may be an enum's variant.
+fn shorten_with_name(text: &str) -> String {
+    match parse(text) {
+        Some(Composite { name, open: '{', .. }) if !name.is_empty() => {
+            format!("{name} {}", shorten(text))
+        }
+        _ => shorten(text),
     }
 }
 
@@ -231,10 +238,20 @@ fn parse(text: &str) -> Option<Composite<'_>> {
     Some(Composite { name: name.trim(), open, items })
 }
 
+/// Returns the fields of a core, which may wrap its state, as in `Leader(Node { … })`.
+fn core_fields(text: &str) -> Vec<Field<'_>> {
+    match parse(text) {
+        Some(Composite { open: '(', items, .. }) if items.len() == 1 => core_fields(items[0]),
+        _ => fields(text),
+    }
+}
+
 /// Returns the names and values in a struct or a map.
 fn fields(text: &str) -> Vec<Field<'_>> {
     let items = parse(text).map(|value| value.items).unwrap_or_default();
-    items.into_iter().map(parse_field).collect::<Option<_>>().unwrap_or_default()
+    // `..` stands for the fields that a handwritten `Debug` leaves out.
+    let items = items.into_iter().filter(|item| *item != "..");
+    items.map(parse_field).collect::<Option<_>>().unwrap_or_default()
 }
 
 fn parse_field(item: &str) -> Option<Field<'_>> {

@@ -13,6 +13,7 @@ tests! {
     a_panic_shows_the_last_events_of_its_server,
     a_panic_in_a_library_names_its_caller,
     the_failing_step_shows_its_fields,
+    fields_may_contain_any_text,
     a_request_without_an_answer_shows_what_stranded_it,
     a_missing_leader_is_explained,
     a_waiting_client_shows_its_last_attempt,
@@ -107,9 +108,12 @@ fn a_panic_in_a_library_names_its_caller() {
     }
 }
 
-/// Returns the reports of a scenario in [`suite`] for the seeds 0 and 1.
-fn both_reports(scenario: &str) -> [String; 2] {
-    [0, 1].map(|seed| suite_report(scenario, seed))
+/// Returns the reports of a scenario in [`suite`] for the first `COUNT` seeds.
+fn suite_reports<const COUNT: usize>(scenario: &str) -> [String; COUNT] {
+    let arguments = ["--raftlab", "run", "--names", scenario, "--seeds", &COUNT.to_string()];
+    let output = run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "reports")], temp_dir().path());
+    let reports = reported_runs(&output).into_iter().map(|run| run.report.unwrap_or_default());
+    Vec::from_iter(reports).try_into().unwrap_or_else(|_| panic!("{}", text(&output.stderr)))
 }
 
 /// Returns the report of a scenario in [`suite`].
@@ -120,7 +124,7 @@ fn suite_report(scenario: &str, seed: u64) -> String {
 }
 
 fn the_failing_step_shows_its_fields() {
-    let [witnessed, panicked] = both_reports("lab2a_01_fields");
+    let [witnessed, panicked] = suite_reports("lab2a_01_fields");
     let expected = r#"
   fields      s1's step at 0.003 s; * marks what it changed
               input: 3
@@ -134,10 +138,22 @@ fn the_failing_step_shows_its_fields() {
     let expected =
         "fields s1 before the step that panicked input: 3 applied: 0, votes: {s1, s2}, name:";
     assert_contains(&join_lines(&panicked), expected);
+
+    for (report, [.., change]) in suite_reports::<4>("lab2a_03_designs").iter().zip(suite::DESIGNS)
+    {
+        assert_contains(report, change);
+    }
+}
+
+fn fields_may_contain_any_text() {
+    for (seed, report) in suite_reports::<100>("lab2a_04_noise").iter().enumerate() {
+        let is_well_formed = seed.is_multiple_of(2);
+        assert_contains(report, if is_well_formed { "* term: 1 → 2" } else { "input:" });
+    }
 }
 
 fn a_request_without_an_answer_shows_what_stranded_it() {
-    for report in both_reports("lab3a_01_stranded") {
+    for report in suite_reports::<2>("lab3a_01_stranded") {
         for part in [
             "c1/7 (`put k = \"v\"`) was invoked at 0.390 s. It reached s2 at 0.420 s, which has not",
             "^ forwarded to s1",
@@ -153,7 +169,7 @@ fn a_request_without_an_answer_shows_what_stranded_it() {
 
 fn a_missing_leader_is_explained() {
     let causes = ["In 2 elections for terms 2–3", "s1, s2 and s3 did not ask for votes"];
-    for (report, cause) in both_reports("lab2a_02_leaderless").into_iter().zip(causes) {
+    for (report, cause) in suite_reports::<2>("lab2a_02_leaderless").into_iter().zip(causes) {
         for part in ["election There has been no leader since", cause, "tracecheck elections"] {
             assert_contains(&join_lines(&report), part);
         }

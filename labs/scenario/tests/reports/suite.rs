@@ -2,7 +2,7 @@
 
 use crate::fake::trace::{Trace, follower, header, leader};
 use crate::fake::{S1, S2, S3};
-use labrpc_sim::{Link, Options};
+use labrpc_sim::{Link, Options, Stream};
 use scenario::{Abort, Ending, Run, Scenario, Setting, unmet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,6 +15,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, run| Scenario { rules: &[], ..crate::fake::scenario(name, run) };
     vec![
         scenario("lab2a_01_fields", steps),
+        scenario("lab2a_03_designs", designs),
+        scenario("lab2a_04_noise", noise),
         scenario("lab3a_01_stranded", stranded),
         scenario("lab2a_02_leaderless", leaderless),
         scenario("lab3a_02_waiting", waiting),
@@ -55,6 +57,45 @@ impl Core {
 
 /// s1 takes four steps. With seed 0, the third is a witness; with seed 1, it panics.
 fn steps(seed: u64) -> Run {
+    let mut core = Core::default();
+    run_steps(seed, move |number| core.step(number, seed == 1 && number == 3))
+}
+
+/// What cores of other designs print before and after a step, and how a report shows the change.
+pub(crate) const DESIGNS: [[&str; 3]; 4] = [
+    ["Core { term: 1, .. }", "Core { term: 2, .. }", "* term: 1 → 2"],
+    ["Follower(Node { term: 1 })", "Leader(Node { term: 2 })", "* term: 1 → 2"],
+    ["Core { role: A { n: 1 } }", "Core { role: B { n: 1 } }", "* role: A {n: 1} → B {n: 1}"],
+    ["Core { role: A }", "Core { role: B { n: 1 } }", "* role: A → B {n: 1}"],
+];
+
+fn designs(seed: u64) -> Run {
+    let [before, after, _] = DESIGNS[seed as usize];
+    run_steps(seed, move |_| show_step("Tick", before, after))
+}
+
+/// The input and a field are random text, which is in a string if the seed is even.
+fn noise(seed: u64) -> Run {
+    let pieces: Vec<&str> =
+        "{|}|[|]|(|)|\"|\\|, |: |=|..| |\n|é|1|from|Some(|A {".split('|').collect();
+    let mut random = Stream::new(seed, "noise");
+    let [input, old, new] = [(); 3].map(|()| {
+        let length = random.draw(0..=12);
+        let piece = |_| pieces[random.draw(0..=pieces.len() as u64 - 1) as usize];
+        let text: String = (0..length).map(piece).collect();
+        if seed.is_multiple_of(2) { format!("{text:?}") } else { text }
+    });
+    let before = format!("Core {{ text: [{old}], term: 1 }}");
+    let after = format!("Core {{ text: [{new}], term: 2 }}");
+    run_steps(seed, move |_| show_step(&input, &before, &after))
+}
+
+fn show_step(input: &str, before: &str, after: &str) {
+    labrpc::inspect(Some(&format_args!("{input}")), &format_args!("{before}"));
+    labrpc::inspect(None, &format_args!("{after}"));
+}
+
+fn run_steps(seed: u64, mut step: impl FnMut(u8) + 'static) -> Run {
     let header = header("fields", seed);
     let setting =
         Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
@@ -65,11 +106,10 @@ fn steps(seed: u64) -> Run {
             let recorder = sim.start(S1.into()).recorder().clone();
             let state = Some(follower(0, None, None));
             recorder.record(Event::ServerStart { server_id: S1 }, state, None);
-            let mut core = Core::default();
             let mut stamps = Vec::new();
             for number in 1..=4 {
                 sim.sleep(Duration::from_millis(1)).await;
-                sim.on_sync(S1.into(), || core.step(number, seed == 1 && number == 3));
+                sim.on_sync(S1.into(), || step(number));
                 stamps.push(recorder.record(
                     Event::TimerFired { timer: Timer::Quorum },
                     state,
