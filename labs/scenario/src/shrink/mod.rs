@@ -66,8 +66,8 @@ fn clients(fault_log: &FaultLog) -> Vec<u32> {
     fault_log.clients.iter().copied().filter(|client| *client > 0).collect()
 }
 
-/// Shrinks the scenario's run for `seed`, using at most `budget` runs. After each run, `progress`
-/// receives the number of runs so far and the size of the smallest failing run.
+/// Shrinks the scenario's run for `seed`, and stops searching after `budget` runs. After each run,
+/// `progress` receives the number of runs so far and the size of the smallest failing run.
 ///
 /// # Errors
 /// Returns an error if the run cannot be shrunk.
@@ -79,7 +79,7 @@ pub(crate) fn shrink(
 ) -> anyhow::Result<ShrunkLine> {
     let kind = failure_kind(scenario, seed)?;
     let Some(original) = try_plan(scenario, seed, &Plan::default()) else {
-        bail!("cannot run {} with seed {seed}. This is a bug in the kit", scenario.name);
+        bail!("cannot shrink {}: repeating the run with seed {seed} gave no result", scenario.name);
     };
 
     // Search for a smaller run. These kinds of failure are bugs under any plan; the others need
@@ -107,18 +107,14 @@ pub(crate) fn shrink(
     }
     if is_plan_independent || !search.controls.is_empty() {
         search.reduce();
-    } else {
-        note = Some(format!(
-            "The run failed a scenario-specific expectation that might not apply to a smaller run. \
-             Checking whether it applies requires a passing seed, but none of the {CONTROL_SEEDS} \
-             seeds after {seed} passes."
-        ));
+    } else if search.runs < budget {
+        note = Some(explain_missing_controls(scenario, seed));
     }
 
     // Check that the smallest run is reproducible.
     let Search { plan, best, runs, .. } = search;
     thread_plan::with_plan(&plan, None, || failure_kind(scenario, seed))
-        .context("the shrunk run is not reproducible")?;
+        .context("cannot repeat the shrunk run")?;
 
     let mut faults = best.fault_log.faults.clone();
     faults.extend(best.fault_log.losses.iter().map(Loss::as_fault));
@@ -136,6 +132,18 @@ pub(crate) fn shrink(
         exhausted: runs >= budget,
         note,
     })
+}
+
+fn explain_missing_controls(scenario: &Scenario, seed: u64) -> String {
+    let reason = if scenario.seeded {
+        format!("none of the {CONTROL_SEEDS} seeds after {seed} passes")
+    } else {
+        "this test has no other seeds".to_owned()
+    };
+    format!(
+        "The run failed a scenario-specific expectation that might not apply to a smaller run. \
+         Checking whether it applies requires a passing seed, but {reason}."
+    )
 }
 
 /// Returns the kind of failure if the run can be shrunk.
@@ -211,11 +219,9 @@ impl Search<'_> {
         if !self.scenario.seeded {
             return;
         }
-        for seed in (self.seed.saturating_add(1)..).take(CONTROL_SEEDS as usize) {
-            self.runs += 1;
-            if try_plan(self.scenario, seed, &Plan::default())
-                .is_some_and(|attempt| attempt.key.is_none())
-            {
+        for offset in 1..=CONTROL_SEEDS {
+            let seed = self.seed.wrapping_add(offset);
+            if self.passes(seed, &Plan::default()) {
                 self.controls.push(seed);
             }
             if self.controls.len() == MAX_CONTROLS {
@@ -321,9 +327,11 @@ impl Search<'_> {
 
     fn controls_pass(&mut self, plan: &Plan) -> bool {
         let controls = self.controls.clone();
-        controls
-            .into_iter()
-            .all(|seed| self.run(seed, plan).is_some_and(|attempt| attempt.key.is_none()))
+        controls.into_iter().all(|seed| self.passes(seed, plan))
+    }
+
+    fn passes(&mut self, seed: u64, plan: &Plan) -> bool {
+        self.run(seed, plan).is_some_and(|attempt| attempt.key.is_none())
     }
 
     fn run(&mut self, seed: u64, plan: &Plan) -> Option<Attempt> {

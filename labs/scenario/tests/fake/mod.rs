@@ -46,6 +46,7 @@ pub(crate) fn shrinkable_scenarios() -> Vec<Scenario> {
         Scenario { rules: &[], ..scenario("lab2c_01_troubled", troubled::with_faults) },
         Scenario { rules: &[], ..scenario("lab2c_02_expects_trouble", troubled::expects_faults) },
         Scenario { rules: &[], ..scenario("lab2c_03_never_as_expected", never_as_expected) },
+        Scenario { rules: &[], seeded: false, ..scenario("lab2c_04_no_seed", never_as_expected) },
     ];
     shrinkable_list.extend(scenarios());
     shrinkable_list

@@ -149,10 +149,15 @@ fn shrinking_does_not_change_the_cause() {
     let shrunk = shrink("lab2c_02_expects_trouble", "3", &[]);
     assert_eq!((shrunk.before.faults, shrunk.after.faults), (6, 1));
     assert_eq!(shrunk.key, "After # s s# did not agree.");
-    let unshrunk = self::shrink("lab2c_03_never_as_expected", "3", &[]);
-    assert_eq!((unshrunk.before, &unshrunk.plan), (unshrunk.after, &Plan::default()));
-    let note = unshrunk.note.unwrap_or_default();
-    assert_contains(&note, "none of the 20 seeds after 3 passes");
+    for (name, seed, reason) in [
+        ("lab2c_03_never_as_expected", "3", "none of the 20 seeds after 3 passes"),
+        ("lab2c_04_no_seed", "0", "this test has no other seeds"),
+        ("lab2c_03_never_as_expected", "18446744073709551614", "none of the 20 seeds"),
+    ] {
+        let unshrunk = self::shrink(name, seed, &[]);
+        assert_eq!((unshrunk.before, &unshrunk.plan), (unshrunk.after, &Plan::default()));
+        assert_contains(&unshrunk.note.unwrap_or_default(), reason);
+    }
 }
 
 fn runs_that_cannot_be_shrunk() {
@@ -200,4 +205,11 @@ fn shrinking_respects_the_budget() {
         full.runs
     );
     assert!(budget_limited.after.events >= full.after.events && budget_limited.key == full.key);
+
+    // The search for passing seeds counts too.
+    let cut_short = shrink("lab2c_03_never_as_expected", "3", &["--budget", "5"]);
+    assert!(
+        cut_short.exhausted && cut_short.runs < 10 && cut_short.note.is_none(),
+        "{cut_short:?}"
+    );
 }
