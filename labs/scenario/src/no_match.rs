@@ -21,7 +21,7 @@ pub(crate) fn explain(filter: &str) -> Option<NoMatch> {
     let manifest_dir = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR")?);
     let package = manifest_dir.file_name()?.to_string_lossy();
     let part = filter.split('_').next().unwrap_or(filter);
-    let owners = packages_with_part(manifest_dir.parent()?, filter);
+    let owners = packages_with_part(raftlab_cargo::workspace_root(), filter);
     let other_owner = owners.iter().find(|owner| **owner != package);
     let message = match other_owner {
         Some(other) => format!(

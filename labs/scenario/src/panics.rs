@@ -4,6 +4,7 @@ use crate::supervisor;
 use crate::supervisor::FAILURE_EXIT_CODE;
 use labrpc::{NotImplemented, panic_message};
 use std::cell::RefCell;
+use std::io::{self, Write};
 use std::panic;
 
 thread_local! {
@@ -26,8 +27,9 @@ pub(crate) fn install_hook() {
             let location =
                 info.location().map(|location| format!(" ({location})")).unwrap_or_default();
             LAST_PANIC.set(Some(format!("{message}{location}")));
-        } else if message.contains("kind: BrokenPipe") {
-            // The reader closed the pipe, as in `cargo test | head`. That is not an error.
+        } else if message.contains("kind: BrokenPipe") && writeln!(io::stdout()).is_err() {
+            // The reader closed standard output, as in `cargo test | head`. That needs no message,
+            // but the remaining tests have not passed. Any other broken pipe is an ordinary panic.
             supervisor::report_end();
             labrpc_interpose::end_program(FAILURE_EXIT_CODE);
         }

@@ -135,7 +135,7 @@ fn render_with(
         append_row(&mut out, diagnosis.label, &diagnosis.text);
     }
     let print_count = event_table::print_positions(&run.records).count();
-    if print_count > event_table::MAX_PRINTS {
+    if print_count > event_table::MAX_PRINTS && !events.is_empty() {
         let text = format!(
             "The code printed {print_count} lines. The last few are shown above; the trace \
              contains all of them."

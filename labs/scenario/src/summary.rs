@@ -95,7 +95,7 @@ fn explanation(run: &RunLine) -> String {
     let lines = report.lines().skip(2);
     let lines = lines.skip_while(|line| line.starts_with("  tried") || line.starts_with("   "));
     let rows = lines.take_while(|line| {
-        !line.is_empty() && !line.starts_with("  before") && !line.starts_with("  replay")
+        !line.is_empty() && !line.starts_with("  before") && !line.starts_with("  replay ")
     });
     let mut text: String = rows.map(|row| format!("{row}\n")).collect();
     if text.is_empty() {

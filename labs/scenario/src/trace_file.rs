@@ -8,7 +8,6 @@ use crate::judge::Failure;
 use crate::line::CauseKind;
 use crate::scenario::Run;
 use labrpc::JsonLines;
-use raftlab_cargo::Layout;
 use std::fs::File;
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
@@ -47,13 +46,8 @@ pub(crate) fn directory() -> PathBuf {
 /// Returns the path as students would type it: relative to the workspace root if it is in the
 /// workspace's target directory.
 pub(crate) fn display(path: &Path) -> String {
-    let workspace = path
-        .ancestors()
-        .find(|ancestor| ancestor.file_name().is_some_and(|name| name == "target"))
-        .and_then(Path::parent);
-    let relative_path = workspace
-        .filter(|root| root.join("Cargo.toml").is_file() || Layout::of(root) == Layout::Prebuilt)
-        .and_then(|root| path.strip_prefix(root).ok());
+    let relative_path = path.strip_prefix(raftlab_cargo::workspace_root()).ok();
+    let relative_path = relative_path.filter(|relative| relative.starts_with("target"));
     relative_path.unwrap_or(path).display().to_string()
 }
 
@@ -90,7 +84,8 @@ fn failure_reason(failure: &Failure) -> Option<Failed> {
     let mut sentence = failure.message().to_owned();
     let mut expected = None;
     if failure.kind != CauseKind::Panic {
-        expected = failure.explanation().map(str::to_owned);
+        // The report of a protocol error has quotes before its `should` row.
+        expected = failure.row("should").or(failure.explanation()).map(str::to_owned);
     } else if let Some(location) = failure.location() {
         sentence.push_str(&format!(" ({location})"));
     }

@@ -8,7 +8,6 @@ use crate::supervisor::{self, FAILURE_EXIT_CODE};
 use crate::{output, summary, trace_file};
 use anyhow::{anyhow, bail};
 use libtest_mimic::{Arguments, Failed, FormatSetting, Trial};
-use std::env::VarError;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::Path;
@@ -171,11 +170,10 @@ fn seeds_from_environment() -> anyhow::Result<Seeds> {
 }
 
 fn env_number(variable: &str) -> anyhow::Result<Option<u64>> {
-    let text = match std::env::var(variable) {
-        Ok(text) => text,
-        Err(VarError::NotPresent) => return Ok(None),
-        Err(VarError::NotUnicode(text)) => text.to_string_lossy().into_owned(),
+    let Some(text) = std::env::var_os(variable).filter(|text| !text.is_empty()) else {
+        return Ok(None);
     };
+    let text = text.to_string_lossy();
     let parsed = text.trim().parse().map(Some);
     parsed.map_err(|_| {
         anyhow!("invalid {variable} `{text}`; expected a whole number, for example {variable}=7")

@@ -163,7 +163,9 @@ pub(crate) fn response_timeout() -> Duration {
 }
 
 fn env_number(variable: &str, unit: &str, example: u64) -> anyhow::Result<Option<u64>> {
-    let Some(text) = std::env::var_os(variable) else { return Ok(None) };
+    let Some(text) = std::env::var_os(variable).filter(|text| !text.is_empty()) else {
+        return Ok(None);
+    };
     let text = text.to_string_lossy();
     let number = text.trim().parse().ok().filter(|number| *number > 0);
     let number = number.with_context(|| {

@@ -32,6 +32,7 @@ fn main() -> ExitCode {
             let scenarios = [suite::scenarios(), programs::scenarios()].concat();
             return scenario::main_with(&scenarios, Vec::new(), Some(&suite::TOOLS));
         }
+        Ok("pipes") => return scenario::main(&[], trials::tests_with_broken_pipes()),
         Ok("reports") => return scenario::main(&reports::suite::scenarios(), Vec::new()),
         Ok("troubled") => return scenario::main(&fake::shrinkable_scenarios(), Vec::new()),
         Ok(_) => return scenario::main(&fake::scenarios(), Vec::new()),

@@ -1,6 +1,7 @@
 //! The default mode: the behaviour under `cargo test`.
 
 use crate::{assert_contains, command, reported_runs, run_fake_suite, temp_dir, text};
+use std::io::Write;
 use std::process::Stdio;
 
 tests! {
@@ -19,6 +20,7 @@ tests! {
     results_go_to_the_target_directory_that_cargo_reports,
     long_runs_are_reported,
     closing_the_output_early_is_not_an_error,
+    other_broken_pipes_fail_only_their_tests,
     virtual_time_can_be_limited,
 }
 
@@ -31,6 +33,7 @@ fn results_go_to_the_target_directory_that_cargo_reports() {
         ("Cargo.lock", ""),
         ("raft/Cargo.toml", "[package]\nname = 'raft'"),
         ("raft/tests/labs/main.rs", ""),
+        ("other/Cargo.toml", ""),
     ] {
         let path = root.join(path);
         std::fs::create_dir_all(path.parent().expect("a parent")).expect("it is writable");
@@ -38,7 +41,11 @@ fn results_go_to_the_target_directory_that_cargo_reports() {
     }
 
     // Cargo runs a test in its package, but a relative directory refers to the workspace.
-    for (target, shown) in [("target", "target".into()), ("elsewhere", root.join("elsewhere"))] {
+    for (target, shown) in [
+        ("target", "target".into()),
+        ("elsewhere", root.join("elsewhere")),
+        ("other/target", root.join("other/target")),
+    ] {
         let mut suite = command(&["lab2a_02_two_leaders"], &[], "".as_ref());
         suite.current_dir(root.join("raft")).env("CARGO_MANIFEST_DIR", root.join("raft"));
         let output = suite.env("CARGO_TARGET_DIR", target).output().expect("the suite starts");
@@ -143,6 +150,26 @@ fn closing_the_output_early_is_not_an_error() {
     assert_eq!((output.status.code(), text(&output.stderr)), (Some(101), String::new()));
 }
 
+pub(crate) fn tests_with_broken_pipes() -> Vec<scenario::ExtraTest> {
+    fn write() {
+        let (_, mut writer) = std::io::pipe().expect("a pipe");
+        writer.write_all(b"request").expect("the server reads it");
+    }
+    let tests: [(&str, fn()); 3] = [
+        ("here", write),
+        ("in_a_thread", || std::thread::spawn(write).join().expect("it does not panic")),
+        ("passes", || ()),
+    ];
+    tests.iter().map(scenario_fixtures::extra_test).collect()
+}
+
+fn other_broken_pipes_fail_only_their_tests() {
+    let output = run_fake_suite(&[], &[("RAFTLAB_FAKE", "pipes")], temp_dir().path());
+    assert_eq!(output.status.code(), Some(101));
+    assert_contains(&text(&output.stdout), "1 passed; 2 failed");
+    assert_contains(&text(&output.stderr), "the server reads it");
+}
+
 fn a_script_runs_once() {
     let traces = temp_dir();
     let arguments = ["--raftlab", "run", "--names", "lab2a_09_script", "--seeds", "10"];
@@ -176,8 +203,9 @@ fn seeds_come_from_the_environment() {
         let output = run_fake_suite(&["lab2a_02"], environment, traces.path());
         (output.status.success(), text(&output.stdout))
     };
-    assert!(run(&[("RAFTLAB_SEEDS", "3")]).0);
-    assert!(run(&[("RAFTLAB_SEED", "2")]).0);
+    // An empty variable counts as unset.
+    assert!(run(&[("RAFTLAB_SEEDS", "3"), ("RAFTLAB_SEED", "")]).0);
+    assert!(run(&[("RAFTLAB_SEED", "2"), ("RAFTLAB_SEEDS", ""), ("RAFTLAB_TURN", "")]).0);
     let (passed, stdout) = run(&[("RAFTLAB_SEED", "18446744073709551615")]);
     assert!(!passed, "{stdout}");
     assert!(stdout.contains("lab2a_02_two_leaders, seed 18446744073709551615, failed"), "{stdout}");
@@ -276,7 +304,9 @@ fn failing_runs_write_their_traces() {
 fn unmatched_filter_is_explained() {
     let root = temp_dir();
     for (file, test) in [
+        ("Cargo.lock", ""),
         ("raft/tests/labs/main.rs", "lab2a_01_first_leader"),
+        ("labs/projects/clock/tests/labs/main.rs", "lab8_01_tick"),
         ("shop/tests/labs/more/b.rs", "lab7b_01_sale"),
     ] {
         let file = root.path().join(file);
@@ -292,6 +322,8 @@ fn unmatched_filter_is_explained() {
         ("-p raft", "lab9_01", 101, "lab9 does not exist, or has not been released yet"),
         ("", "lab7b_01", 0, other_package),
         ("-p raft -p shop", "lab7b_01", 0, other_package),
+        ("-p clock", "lab7b_01", 101, other_package),
+        ("-p clock", "lab8_02", 101, "List the tests: cargo test -p clock lab8 -- --list\n"),
         ("-p raft", "lab2a_01", 0, ""),
         ("-p raft", "labrpc", 0, ""),
     ] {
@@ -303,8 +335,9 @@ fn unmatched_filter_is_explained() {
             .env("PROGRAM", std::env::current_exe().expect("this program has a path"))
             .env("FILTER", filter);
         cargo.env("RAFTLAB_FAKE", "1").env("RAFTLAB_TRACE_DIR", root.path());
+        let package = if selection == "-p clock" { "labs/projects/clock" } else { "raft" };
         let output =
-            cargo.env("CARGO_MANIFEST_DIR", root.path().join("raft")).output().expect("sh starts");
+            cargo.env("CARGO_MANIFEST_DIR", root.path().join(package)).output().expect("sh starts");
         let stderr = text(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{selection} {filter}: {stderr}");
         assert!(
