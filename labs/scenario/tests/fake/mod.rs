@@ -34,6 +34,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2b_06_slow", slow),
         scenario("lab2c_09_unanswered", unanswered),
         scenario("lab2d_01_rarely_exercised", rarely_elects),
+        scenario("lab2d_02_busy_machine", busy_machine),
         Scenario { rules: &[], ..scenario("lab3a_01_every_rule", examples::example) },
     ]
 }
@@ -45,6 +46,7 @@ pub(crate) fn shrinkable_scenarios() -> Vec<Scenario> {
         Scenario { rules: &[], ..scenario("lab2c_01_troubled", troubled::with_faults) },
         Scenario { rules: &[], ..scenario("lab2c_02_expects_trouble", troubled::expects_faults) },
         Scenario { rules: &[], ..scenario("lab2c_03_never_as_expected", never_as_expected) },
+        Scenario { rules: &[], seeded: false, ..scenario("lab2c_04_no_seed", never_as_expected) },
     ];
     shrinkable_list.extend(scenarios());
     shrinkable_list
@@ -72,13 +74,27 @@ fn first_leader(seed: u64) -> Run {
     judged_run("first_leader", seed, Trace::elected(seed), Ending::Completed)
 }
 
-/// Only every twelfth seed gets as far as an election.
+/// Only every twelfth seed gets as far as an election. Some others leave a request unanswered.
 fn rarely_elects(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     if !seed.is_multiple_of(12) {
         trace.records.truncate(3);
     }
+    if seed % 8 == 3 {
+        let event = KitEvent::Unanswered { kind: Kind::VoteRequest, from: S1 }.encode();
+        trace.push(S3, event, follower(0, None, None), None);
+    }
     judged_run("rarely_exercised", seed, trace, Ending::Completed)
+}
+
+/// Only the first run can be judged. It passes with seed 0, misses its rule with seed 1, and
+/// violates it from seed 3 on.
+fn busy_machine(seed: u64) -> Run {
+    static RUNS: AtomicU64 = AtomicU64::new(0);
+    if RUNS.fetch_add(1, Ordering::Relaxed) > 0 {
+        scenario::external::give_up("The machine is busy".to_owned());
+    }
+    if seed == 1 { rarely_elects(seed) } else { two_leaders(seed) }
 }
 
 /// s3 does not answer a request. From seed 3 on, a rule is broken as well.
