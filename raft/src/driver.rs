@@ -551,6 +551,13 @@ impl Driver {
     }
 }
 
+/// The host drops the driver's task when the server stops, but handles may outlive it.
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.shared.close();
+    }
+}
+
 /// Converts a timer's duration to nanoseconds, and limits it to [`MAX_TIMER`].
 fn timer_nanos(ms: Ms) -> u64 {
     ms.min(MAX_TIMER).saturating_mul(1_000_000)

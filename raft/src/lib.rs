@@ -34,7 +34,8 @@ extern crate raftlab_types as raft_words;
 
 pub mod attacks;
 mod call;
-mod capabilities;
+#[doc(hidden)]
+pub mod capabilities;
 pub mod core;
 mod deprecated;
 mod driver;

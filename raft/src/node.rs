@@ -129,8 +129,12 @@ impl Raft {
         deliver: Deliver,
     ) -> Result<Raft, StartError> {
         config.check()?;
-        let disk = OpenStore { saved: store.load(), store };
-        Ok(Raft::start_with_core(host, me, peers, config, disk, deliver, start_in_process))
+        let saved = store.load();
+        let live_bytes = store.live_bytes();
+        let disk = OpenStore { saved, store };
+        let raft = Raft::start_with_core(host, me, peers, config, disk, deliver, start_in_process);
+        raft.shared.live_bytes.set(live_bytes);
+        Ok(raft)
     }
 
     fn start_with_core(
@@ -196,7 +200,8 @@ impl Raft {
     }
 
     /// Returns the on-disk size in bytes of the log, term and vote, which a restart reads in
-    /// addition to the snapshot.
+    /// addition to the snapshot. It is updated after each sync. Until the first one, it is 0 unless
+    /// the server was started with [`start_from`](Raft::start_from).
     pub fn live_bytes(&self) -> u64 {
         self.shared.live_bytes.get()
     }

@@ -8,8 +8,8 @@
 
 use crate::core::{Call, Effect, Index, Log, Rep, Req, Server, State, Term, Write};
 
-/// A step with more effects than this is treated as an infinite loop. Deliveries do not count,
-/// because a restarted server may deliver its entire log in one step.
+/// A step with more effects than this is treated as an infinite loop. Effects that the service
+/// has caused do not count; see [`service_effects`].
 const MAX_EFFECTS: usize = 10_000;
 
 /// Checks the effects of one step of server `me`. `peers` returns whether a server is known, and
@@ -24,11 +24,10 @@ pub fn check<'a>(
     peers: impl Fn(Server) -> bool,
     request_of: impl Fn(Call) -> Option<&'a Req>,
 ) -> Result<(), String> {
-    let deliveries = effects.iter().filter(|effect| matches!(effect, Effect::Apply { .. })).count();
-    if effects.len() - deliveries > MAX_EFFECTS {
+    if effects.len() > MAX_EFFECTS + effects.iter().map(service_effects).sum::<usize>() {
         return Err(format!(
             "a single step produced {} effects, which suggests an infinite loop",
-            effects.len() - deliveries
+            effects.len()
         ));
     }
 
@@ -79,6 +78,18 @@ pub fn check<'a>(
     }
 
     Ok(())
+}
+
+/// Returns how many effects this one accounts for, if their number depends on the service's load. A
+/// single step may deliver the entire log, answer every waiting read, or append every proposal that
+/// was held back during a leadership transfer.
+fn service_effects(effect: &Effect) -> usize {
+    match effect {
+        Effect::Apply { .. } | Effect::ReadAt { .. } => 1,
+        // The answer, and the write of its entry.
+        Effect::Answer { .. } => 2,
+        _ => 0,
+    }
 }
 
 /// Like [`check`], but panics with the description.

@@ -59,6 +59,8 @@ pub struct PeerInfo {
 /// The state shared between the handles and the driver.
 pub(crate) struct Shared {
     inbox: RefCell<VecDeque<InboxItem>>,
+    /// Whether the driver is gone, so that the inbox accepts no more items.
+    is_closed: Cell<bool>,
     /// Wakes the driver if it is waiting for the inbox.
     driver: RefCell<Option<Waker>>,
     pub(crate) state: Cell<State>,
@@ -85,6 +87,7 @@ impl Shared {
         Shared {
             members: RefCell::new(members),
             inbox: RefCell::default(),
+            is_closed: Cell::new(false),
             driver: RefCell::default(),
             state: Cell::new(state),
             live_bytes: Cell::new(0),
@@ -132,12 +135,21 @@ impl Shared {
         self.peer_info.borrow_mut().entry(server).or_default().round_trip = round_trip;
     }
 
-    /// Adds an item to the inbox and wakes the driver.
+    /// Adds an item to the inbox and wakes the driver. Drops the item if the driver is gone.
     pub(crate) fn push(&self, item: InboxItem) {
+        if self.is_closed.get() {
+            return;
+        }
         self.inbox.borrow_mut().push_back(item);
         if let Some(driver) = self.driver.borrow_mut().take() {
             driver.wake();
         }
+    }
+
+    /// Drops all items, now and later. That closes their reply channels, so no caller waits forever.
+    pub(crate) fn close(&self) {
+        self.is_closed.set(true);
+        self.inbox.take();
     }
 
     /// Removes and returns the oldest item.

@@ -3,6 +3,8 @@
 mod attacks;
 mod batching;
 mod burst;
+mod capabilities;
+mod driver;
 mod evidence;
 mod golden;
 mod harmless;
@@ -25,7 +27,7 @@ use labrpc::{decode, encode};
 use monitors::raft::Deliveries;
 use raft::core::{
     Change, Config, ConfigError, Durability, Effect, Entry, Hard, Log, MESSAGE_BYTES, Membership,
-    Rep, Req, Saved, Server, Snap, UnsafeMode, VoteArgs, VoteReply, Write,
+    Rep, Req, Saved, Server, Snap, UnsafeMode, VoteArgs, VoteReply, Write, reserved,
 };
 use raft::release::Release;
 use raft::storage::{self, Storage};
@@ -57,6 +59,12 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("two_processes_write_the_same_trace", two_processes_write_the_same_trace),
         ("three_processes_over_tcp", processes::three_processes_over_tcp),
         ("a_group_shares_one_message", batching::a_group_shares_one_message),
+        ("trial_accepts_slow_cores", capabilities::trial_accepts_slow_cores),
+        ("trial_tests_each_part_alone", capabilities::trial_tests_each_part_alone),
+        ("handle_fails_after_a_stop", driver::handle_fails_after_a_stop),
+        ("handle_knows_the_log_size_at_start", driver::handle_knows_the_log_size_at_start),
+        ("one_step_may_answer_many_requests", driver::one_step_may_answer_many_requests),
+        ("reserved_encoding_round_trips", reserved_encoding_round_trips),
         ("the_cluster_recovers_from_a_burst", burst::the_cluster_recovers_from_a_burst),
         ("large_writes_are_delivered", burst::large_writes_are_delivered),
         ("a_removed_leader_completes_its_change", leaving::a_removed_leader_completes_its_change),
@@ -329,6 +337,33 @@ fn configuration_equality_compares_sets() -> anyhow::Result<()> {
         pairs.all(|(first, second)| (first == second) == (encode(first) == encode(second))),
         "a comparison is wrong"
     );
+    Ok(())
+}
+
+/// Snapshots round-trip whatever the service's state is, and damaged ones cause no panic.
+fn reserved_encoding_round_trips() -> anyhow::Result<()> {
+    let mut state: u64 = 1;
+    let mut random = move || {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        state.to_be_bytes()[0]
+    };
+    // Earlier snapshots serve as the service's state, which then looks like a configuration.
+    let mut service_state = Vec::new();
+    for round in 0..2_000 {
+        let mut servers = || Vec::from_iter((0..random() % 4).map(|_| Server(random())));
+        let members = Membership::of(servers()).joint(servers()).with_learners(servers());
+        let members = (round % 3 > 0).then_some(members);
+        let mut data = reserved::with_members(members.as_ref(), service_state.clone());
+        ensure!(reserved::split_snapshot(&data) == (members, &service_state[..]), "round {round}");
+
+        data.truncate(usize::from(random() % 64));
+        if let Some(byte) = data.get_mut(usize::from(random() % 64)) {
+            *byte = random() % 8;
+        }
+        ensure!(data.ends_with(reserved::split_snapshot(&data).1), "round {round}");
+        ensure!(reserved::members_in(&data).is_none() || reserved::is_reserved(&data));
+        service_state = data;
+    }
     Ok(())
 }
 
