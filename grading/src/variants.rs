@@ -4,19 +4,24 @@ use crate::attempt::{self, Attempt, Limits};
 use crate::bench::{self, BenchConfig, Course, TestBench, TrialResult};
 use crate::cli::VariantsArguments;
 use crate::corpus::{self, Variant};
-use crate::json_lines::{Finding, Header, Line, VariantLine, VariantVerdict};
+use crate::json_lines::{Finding, Header, Line, Observation, VariantLine, VariantVerdict};
 use crate::parallel;
+use anyhow::Context;
 use labs::cli::Format;
 use labs::error::CliError;
 use labs::fingerprint;
 use labs::run::Suite;
+use labs::targets::Binary;
 use raftlab_table::{LEFT, RIGHT};
+use scenario::line::{Cause, CauseKind};
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::process::ExitCode;
+use std::process::{ExitCode, Stdio};
 
 /// Maximum width of the text.
 const WIDTH: usize = 80;
+/// The packages whose code a real server runs.
+const SERVER_PACKAGES: [&str; 2] = ["raft", "kvserver"];
 
 /// Runs the command.
 pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
@@ -61,6 +66,7 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Runs all scenarios on a variant: with the hooks in the C library and, if possible, without.
+/// Then checks that a real server would use all of it.
 fn run_variant(
     variant: &Variant,
     suites: &[Suite],
@@ -68,11 +74,40 @@ fn run_variant(
     limits: Limits,
 ) -> Result<Attempt, CliError> {
     // Only the hooks make the order of a HashMap reproducible; see labs/PLATFORMS.md.
-    if variant.edits.iter().any(|edit| edit.new.contains("HashMap")) {
-        attempt::run(suites, seeds, limits)
+    let mut attempt = if variant.edits.iter().any(|edit| edit.new.contains("HashMap")) {
+        attempt::run(suites, seeds, limits)?
     } else {
-        attempt::run_with_and_without_hooks(suites, seeds, limits)
+        attempt::run_with_and_without_hooks(suites, seeds, limits)?
+    };
+
+    // The trial has no time limit, so it runs only on code that has passed the scenarios.
+    if attempt.findings.is_empty() && SERVER_PACKAGES.contains(&variant.package.as_str()) {
+        for suite in suites {
+            attempt.findings.extend(check_capabilities(&suite.binary)?);
+        }
     }
+    Ok(attempt)
+}
+
+/// Runs the trial of `raft/src/capabilities.rs`. Returns a finding unless a real server would use
+/// both the variant's reads and its membership changes.
+fn check_capabilities(binary: &Binary) -> Result<Option<Finding>, CliError> {
+    const NAME: &str = "capabilities";
+    let output = binary.command(NAME).stderr(Stdio::piped()).output();
+    let output = output.with_context(|| format!("cannot start {}", binary.path().display()))?;
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let result = stdout.lines().last().unwrap_or_default();
+
+    let observation = if !output.status.success() {
+        Observation::Died(binary.failure(NAME, output.status, &output.stderr).to_string())
+    } else if result == "reads: true, membership changes: true" {
+        return Ok(None);
+    } else {
+        let sentence = format!("the trial in raft/src/capabilities.rs rejects this core: {result}");
+        let kind = CauseKind::Expectation;
+        Observation::Failed(Cause { kind, rule: None, sentence, loses_data: false })
+    };
+    Ok(Some(Finding { scenario: NAME.to_owned(), seeds: 1, observation, report: None }))
 }
 
 /// Returns the variants to run.
