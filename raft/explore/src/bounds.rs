@@ -209,7 +209,28 @@ impl Bounds {
         if bounds.has_membership_changes() && bounds.get("log") == 0 {
             return Err(BoundsError::Inconsistent("membership changes require log=1"));
         }
+        if !bounds.disks.is_empty() && bounds.get("disk") == 0 {
+            return Err(BoundsError::Inconsistent(
+                "this preset requires disk=1, because its servers start from a snapshot on disk",
+            ));
+        }
+
+        bounds.extend_disks_to_majority();
         Ok(bounds)
+    }
+
+    /// A preset's committed entries must be on a majority, also if the bounds add servers. Copies
+    /// the preset's last disk to as many further voters as that takes.
+    fn extend_disks_to_majority(&mut self) {
+        let disks = Vec::from_iter(self.disks.iter().filter_map(|line| line.strip_prefix("disk ")));
+        let Some((_, contents)) = disks.last().and_then(|disk| disk.split_once(' ')) else {
+            return;
+        };
+        let majority = self.voters().len() / 2 + 1;
+        let copies =
+            (disks.len() + 1..=majority).map(|number| format!("disk s{number} {contents}"));
+        let copies = Vec::from_iter(copies);
+        self.disks.extend(copies);
     }
 
     fn load_preset(&mut self, name: &str) -> Result<(), BoundsError> {
@@ -301,8 +322,8 @@ impl Bounds {
     /// Returns the initial contents of each server's disk, and the index up to which entries are
     /// already committed.
     pub fn initial_disks(&self) -> (SortedMap<Server, Saved>, Index) {
-        let script = Script::parse(&self.preamble());
-        script.map(|script| (script.disks, script.committed)).unwrap_or_default()
+        let script = Script::parse(&self.preamble()).expect("valid bounds have a valid preamble");
+        (script.disks, script.committed)
     }
 }
 

@@ -9,11 +9,11 @@
 
 use crate::actions::{Action, ServerAction};
 use crate::bounds::Bounds;
-use crate::language::{Message, message_name, role_word, timer_word};
+use crate::language::{Message, given_line, message_name, role_word, timer_word};
 use crate::properties::View;
 use crate::server::{Caller, Packet, snapshot_data};
 use crate::states::States;
-use raft::core::Server;
+use raft::core::{Input, Membership, Server};
 
 /// The error for a core that behaved differently when the same history was replayed, because it
 /// stores state outside its fields.
@@ -91,7 +91,7 @@ struct ScriptWriter {
 
 impl ScriptWriter {
     /// Adds the lines for one action.
-    fn add(&mut self, states: &States, row: &[u32], action: Action) {
+    fn add(&mut self, states: &mut States, row: &[u32], action: Action) {
         match action {
             Action::Server(index, action) => self.add_server_action(states, row, index, action),
             Action::Deliver(index) => {
@@ -110,8 +110,25 @@ impl ScriptWriter {
         }
     }
 
-    fn add_server_action(&mut self, states: &States, row: &[u32], index: u8, action: ServerAction) {
+    fn add_server_action(
+        &mut self,
+        states: &mut States,
+        row: &[u32],
+        index: u8,
+        action: ServerAction,
+    ) {
         let server = states.servers[index as usize];
+
+        // A refusal fails a `change` or `transfer` line, but the step may still have an effect.
+        let is_refused = states.is_refused(row, Action::Server(index, action));
+        let request_line = |line: String, input: Input| {
+            if is_refused {
+                format!("{} # refused: {line}", given_line(server, &input))
+            } else {
+                line
+            }
+        };
+
         let summary = states.summary(row, index as usize);
         let line = match action {
             ServerAction::Timer(timer) => format!("timeout {server} {}", timer_word(timer)),
@@ -121,12 +138,17 @@ impl ScriptWriter {
                 format!("snapshot {server} {upto} {}", snapshot_data(upto))
             }
             ServerAction::Change(voters) => {
-                let voters: Vec<String> =
-                    states.servers_in_mask(voters).iter().map(Server::to_string).collect();
-                format!("change {server} voters={}", voters.join(","))
+                let voters = states.servers_in_mask(voters);
+                let names: Vec<String> = voters.iter().map(Server::to_string).collect();
+                let input = Input::Change { id: 0, members: Membership::of(voters) };
+                request_line(format!("change {server} voters={}", names.join(",")), input)
             }
             ServerAction::Transfer(to) => {
-                format!("transfer {server} {}", states.servers[to as usize])
+                let to = states.servers[to as usize];
+                request_line(
+                    format!("transfer {server} {to}"),
+                    Input::Transfer { id: 0, to: Some(to) },
+                )
             }
             ServerAction::Sync(writes) if writes as usize == summary.unsynced_count => {
                 format!("sync {server}")
@@ -153,16 +175,12 @@ impl ScriptWriter {
     /// among those in flight in the script.
     fn add_message_action(&mut self, verb: &str, states: &States, row: &[u32], index: u8) -> usize {
         let packet = states.packet(states.in_flight(row)[index as usize]);
-        let is_timed_out = |packet: &Packet| packet.tag == Caller::TimedOut;
+        // The tags must match too, because the copy of a call that has timed out gets a late reply.
         // If several messages match, the older ones were lost.
-        let is_same_message = |other: &Packet| {
-            (other.from, other.to, &other.message, is_timed_out(other))
-                == (packet.from, packet.to, &packet.message, is_timed_out(packet))
-        };
         let position = self
             .in_flight
             .iter()
-            .rposition(is_same_message)
+            .rposition(|other| other == packet)
             .expect("every message in flight was sent");
 
         let name = message_name(&self.in_flight, &self.in_flight[position]);

@@ -7,7 +7,7 @@
 //! The search stores every state, along with the state from which it was first reached. States are
 //! compared in full rather than by hash, so two different states are never confused.
 
-use crate::actions::Action;
+use crate::actions::{Action, ServerAction};
 use crate::bounds::Bounds;
 use crate::properties::PropertyViolation;
 use crate::states::States;
@@ -127,6 +127,35 @@ pub fn search(
         search.stats.observed = Some((observed.len() as u64, format!("{sum:016x}")));
     }
     (search.stats, result)
+}
+
+/// Follows a single history for up to `attempts` actions, which reaches depths that a search
+/// cannot. `choose` returns a number below its argument.
+pub fn random_history(
+    bounds: &Bounds,
+    attempts: usize,
+    choose: &mut dyn FnMut(usize) -> usize,
+) -> Result<Vec<Action>, PropertyViolation> {
+    let (mut states, mut row) = States::new(bounds)?;
+    let mut path = Vec::new();
+    let mut actions = Vec::new();
+    let mut successor = Vec::new();
+    for _ in 0..attempts {
+        states.actions(&row, &mut actions);
+        if actions.is_empty() {
+            break;
+        }
+
+        // Prefer progress, because the budget would otherwise be spent before the first election.
+        let action = actions[choose(actions.len())];
+        let is_progress =
+            matches!(action, Action::Deliver(_) | Action::Server(_, ServerAction::Sync(_)));
+        if (is_progress || choose(4) == 0) && states.next_state(&row, action, &mut successor)? {
+            path.push(action);
+            std::mem::swap(&mut row, &mut successor);
+        }
+    }
+    Ok(path)
 }
 
 impl Search<'_> {

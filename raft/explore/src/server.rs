@@ -79,6 +79,8 @@ pub(crate) struct Outcome {
     pub(crate) sent: Vec<Packet>,
     /// A property that this server has violated on its own, regardless of the other servers.
     pub(crate) violation: Option<PropertyViolation>,
+    /// Whether the server answered a membership change or leadership transfer with an error.
+    pub(crate) has_refused: bool,
 }
 
 /// Returns the service's state at `index`.
@@ -144,7 +146,8 @@ impl ServerState {
 
 impl<'a> EventHandler<'a> {
     fn new(context: ServerContext<'a>, server: ServerState) -> Self {
-        EventHandler { context, outcome: Outcome { server, sent: Vec::new(), violation: None } }
+        let outcome = Outcome { server, sent: Vec::new(), violation: None, has_refused: false };
+        EventHandler { context, outcome }
     }
 
     fn into_outcome(self) -> Outcome {
@@ -231,10 +234,8 @@ impl<'a> EventHandler<'a> {
                         self.send(effect);
                     }
                 }
-                Effect::Answer { .. }
-                | Effect::ReadAt { .. }
-                | Effect::Changed(_)
-                | Effect::Settled { .. } => {}
+                Effect::Settled { result, .. } => self.outcome.has_refused |= result.is_err(),
+                Effect::Answer { .. } | Effect::ReadAt { .. } | Effect::Changed(_) => {}
             }
         }
 

@@ -43,6 +43,7 @@ struct Transition {
     /// The sent messages that can actually arrive.
     deliverable: Rc<[u32]>,
     violation: Option<Box<PropertyViolation>>,
+    has_refused: bool,
 }
 
 /// The layout of a row: the budget (how many more actions of each kind the bounds allow), the
@@ -317,6 +318,12 @@ impl States {
         sent.iter().map(|number| self.packet(*number).clone()).collect()
     }
 
+    /// Returns whether a server answers a change or a transfer with an error because of the action.
+    pub(crate) fn is_refused(&mut self, row: &[u32], action: Action) -> bool {
+        let (server, key) = self.begin_action(row, action, &mut Vec::new());
+        self.transition(row[SERVERS_OFFSET + server], server, key).has_refused
+    }
+
     /// Copies the state to `next`, and applies the action's effect on the budget and the network.
     /// Returns the position of the server that the action affects, and the event for that server.
     fn begin_action(
@@ -420,6 +427,7 @@ impl States {
                 sent: Box::default(),
                 deliverable: Rc::default(),
                 violation: Some(Box::new(panic_violation(abort))),
+                has_refused: false,
             },
         }
     }
@@ -455,6 +463,7 @@ impl States {
             sent,
             deliverable,
             violation: outcome.violation.map(Box::new),
+            has_refused: outcome.has_refused,
         }
     }
 
@@ -528,7 +537,7 @@ impl States {
         let servers = &self.servers;
         let members = self.config.members;
         let change =
-            Change { servers, views: &views, changed, before, membership_can_change: members };
+            Change { servers, views: &views, changed, before, has_unknown_quorum: members };
         if !change.is_relevant() {
             return Ok(());
         }

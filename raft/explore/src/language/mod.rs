@@ -11,6 +11,6 @@ pub mod step;
 pub mod words;
 
 pub use message::{Message, Topic, message_name};
-pub use parse::ScriptError;
+pub use parse::{ScriptError, given_line};
 pub use step::Script;
 pub use words::{role_word, timer_word};

@@ -8,7 +8,7 @@ use super::words::{
     entry_at, link_set, members, number, parse_expected, parse_granted, parse_saved,
     scripted_request, selector, timer,
 };
-use labrpc::decode;
+use labrpc::{decode, encode};
 use raft::core::{Input, Server};
 use raftlab_types::sorted::SortedMap;
 
@@ -27,6 +27,8 @@ pub enum ScriptError {
     UnknownServer(Server),
     #[error("line {number}: `{text}` names an unknown server")]
     UnknownServerInStep { number: usize, text: String },
+    #[error("{0} starts with a snapshot, which needs a disk; add the line `durable`")]
+    SnapshotWithoutDisk(Server),
 }
 
 impl Script {
@@ -41,6 +43,7 @@ impl Script {
             voters: None,
             mode: None,
             skip_impossible: false,
+            is_strict: false,
             disks: SortedMap::default(),
             replicate: false,
             durable: false,
@@ -64,7 +67,7 @@ impl Script {
         Ok(script)
     }
 
-    /// Checks that the script defines every server that it names.
+    /// Checks that the script defines every server that it names, and that each of them can start.
     fn check(&self) -> Result<(), ScriptError> {
         if self.servers.is_empty() {
             return Err(ScriptError::NoServers);
@@ -76,6 +79,11 @@ impl Script {
             && (voters.is_empty() || !self.servers.starts_with(voters))
         {
             return Err(ScriptError::Voters);
+        }
+        for (server, saved) in self.disks.iter() {
+            if saved.snap.is_some() && self.real.contains(server) && !self.durable {
+                return Err(ScriptError::SnapshotWithoutDisk(*server));
+            }
         }
 
         let is_unknown = |server: &Server| !self.servers.contains(server);
@@ -236,6 +244,12 @@ fn parse_answer(rest: &[&str]) -> Option<Step> {
 /// Joins one or more words.
 fn join_words(rest: &[&str], from: usize) -> Option<String> {
     rest.get(from..).filter(|words| !words.is_empty()).map(|words| words.join(" "))
+}
+
+/// Returns the line that passes any input to a server.
+pub fn given_line(server: Server, input: &Input) -> String {
+    let hex: String = encode(input).iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("given {server} {hex}")
 }
 
 /// Decodes a recorded input.

@@ -47,7 +47,7 @@ impl LinkSet {
 }
 
 /// What an `expect` line requires of a server. `None` matches any value.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expected {
     pub role: Option<Role>,
     pub term: Option<Term>,
@@ -182,6 +182,9 @@ impl Step {
                 LinkSet::Around(server) => vec![*server],
                 LinkSet::All => Vec::new(),
             },
+            Step::Exchange { between: (first, second), until: Some((server, _)), .. } => {
+                vec![*first, *second, *server]
+            }
             Step::Joined(first, second)
             | Step::Transfer(first, second)
             | Step::Exchange { between: (first, second), .. } => vec![*first, *second],
@@ -225,6 +228,9 @@ pub struct Script {
     pub mode: Option<UnsafeMode>,
     /// Whether impossible steps are skipped.
     pub skip_impossible: bool,
+    /// Whether a line fails if it would do nothing or check nothing. No line of the script sets
+    /// this. It is off in graded tests, which must not become stricter.
+    pub is_strict: bool,
     pub disks: SortedMap<Server, Saved>,
     pub replicate: bool,
     pub durable: bool,

@@ -128,9 +128,9 @@ pub struct Change<'a> {
     pub changed: usize,
     /// The previous state of that server.
     pub before: &'a View,
-    /// Whether the membership can change. If so, it is unknown which quorum must have a previously
-    /// committed entry.
-    pub membership_can_change: bool,
+    /// Whether it is unknown which of these servers must have a previously committed entry, because
+    /// the membership can change or some servers are not listed.
+    pub has_unknown_quorum: bool,
 }
 
 impl Change<'_> {
@@ -168,7 +168,7 @@ impl Change<'_> {
         if now.state.commit_index > before.state.commit_index {
             self.check_commit(history)?;
         }
-        if !self.membership_can_change {
+        if !self.has_unknown_quorum {
             self.check_durability(history)?;
         }
         self.check_electable_servers(history)
@@ -379,8 +379,8 @@ fn same_term(first: &LogView, second: &LogView, index: Index) -> bool {
 /// Checks the properties while a script plays.
 #[derive(Debug)]
 pub struct PropertyMonitor {
-    /// Whether the membership can change.
-    membership_can_change: bool,
+    /// See [`Change::has_unknown_quorum`].
+    has_unknown_quorum: bool,
     /// The state of each server when it last ran.
     views: SortedMap<Server, View>,
     history: History,
@@ -392,10 +392,10 @@ impl PropertyMonitor {
     pub fn new(
         disks: &SortedMap<Server, Saved>,
         commit_index: Index,
-        membership_can_change: bool,
+        has_unknown_quorum: bool,
     ) -> PropertyMonitor {
         PropertyMonitor {
-            membership_can_change,
+            has_unknown_quorum,
             views: SortedMap::default(),
             history: History::from_disks(disks, commit_index),
         }
@@ -425,7 +425,7 @@ impl PropertyMonitor {
                 views: &views,
                 changed: changed_index,
                 before,
-                membership_can_change: self.membership_can_change,
+                has_unknown_quorum: self.has_unknown_quorum,
             };
             if change.is_relevant() {
                 change.check(&mut self.history).map_err(|violation| (*server, violation))?;

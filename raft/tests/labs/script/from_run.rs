@@ -16,6 +16,7 @@ use anyhow::bail;
 use labrpc::encode;
 use raft::core::{Config, Durability, Input, Saved, Server};
 use raft::storage;
+use raft_explore::language::given_line;
 use scenario::ScenarioResult;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -307,10 +308,7 @@ impl ScriptBuilder {
             }),
             Input::Read { .. } | Input::Change { .. } | Input::Transfer { .. } => None,
         };
-        description.unwrap_or_else(|| {
-            let bytes: String = encode(input).iter().map(|byte| format!("{byte:02x}")).collect();
-            format!("given {me} {bytes}")
-        })
+        description.unwrap_or_else(|| given_line(me, input))
     }
 
     /// Drops the messages that never arrive. A copy whose call has timed out cannot substitute for

@@ -146,6 +146,11 @@ impl World {
     /// reason.
     pub(super) fn send_admin_request(&mut self, leader: Server, input: Input) -> ScenarioResult {
         self.require_running(leader)?;
+        if !self.config.members {
+            let message = "The script has no `voters` line, so the membership is fixed.".to_owned();
+            let advice = "Name the initial voters, for example with `voters s1 s2 s3`.";
+            return Err(self.impossible_step(message, advice, leader));
+        }
         if let Some(real) = self.real.get_mut(&leader) {
             real.change_answer = None;
         }
@@ -166,8 +171,18 @@ impl World {
         }
     }
 
-    /// Checks that a server is running.
+    /// Checks that a server runs the code under test, or will once it is restarted.
+    pub(super) fn require_real(&self, server: Server) -> ScenarioResult {
+        if !self.scripted.contains_key(&server) {
+            return Ok(());
+        }
+        let message = format!("{server} is a scripted server.");
+        Err(self.impossible_step(message, "Name a server that the `real` line lists.", server))
+    }
+
+    /// Checks that a real server is running.
     pub(super) fn require_running(&self, server: Server) -> ScenarioResult {
+        self.require_real(server)?;
         if self.real.contains_key(&server) {
             return Ok(());
         }

@@ -13,11 +13,15 @@
 //! a run counts every write and message, so `skip_redundant` is optional. Where a correct
 //! follower may reject a request, `retry` comes before the expectation.
 //!
+//! In `cargo labs play`, `cargo labs step` and students' own tests, a line also fails if it would
+//! do nothing or check nothing: an `ask` from a real server, or an `expect` for a server that is
+//! down. Play a new script there before it becomes a graded test.
+//!
 //! ```text
 //! servers s1 s2 s3                        all servers; the first line
 //! real s1                                 the servers that run the code under test; the script plays the others
 //! disk s1 term=3 vote=s2 log=1,1,2        the disk of a real server (log: the terms of its entries)
-//! disk s1 term=1 log=1,1 snapshot=1       … with a snapshot that covers the entries up to index 1
+//! disk s1 term=1 log=1,1 snapshot=1       … with a snapshot that covers the entries up to index 1; needs `durable`
 //! disk s2 term=1 log=1                    the log of a scripted server
 //! replicate                               the servers have a log (without this line: lab 2A)
 //! durable                                 writes become durable only by `sync` (without this line: immediately)
@@ -29,7 +33,7 @@
 //! committed 2                             … where the entries up to index 2 are already committed
 //! voters s1 s2                            the membership can change (lab 4); these are the initial voters
 //! mode unsafe-no-joint                    leave out a step of changes; also unsafe-no-noop-barrier, unsafe-early-vote
-//! mode safe                               leave out nothing, and skip impossible steps
+//! mode safe                               leave out nothing; skip impossible steps and unmet expectations
 //!
 //! timeout s1 [election|heartbeat|quorum]  fire a timer, which must be running
 //! deliver s1->s2 [vote|prevote|append]    deliver the oldest such message in flight
@@ -95,6 +99,7 @@ mod required_copies;
 mod scripted_leader;
 mod scripted_log;
 mod scripted_server;
+mod strict;
 mod traffic;
 mod world;
 

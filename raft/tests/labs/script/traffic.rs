@@ -73,6 +73,7 @@ impl World {
         );
         // If the test plays the other server, only this one can be at fault.
         let suspect = if self.real.contains_key(&other) { other } else { server };
+        let reason = if reason.is_empty() { &mismatch.expected } else { reason };
         self.unmet(message, reason, suspect, "its last event")
     }
 

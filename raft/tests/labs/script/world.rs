@@ -70,6 +70,8 @@ pub(crate) fn run(
         let mut world = World::new(sim, &script, config, source).await;
         let printed = tally.take_printed();
         scenario::report_moment(0, 0, || Moment::capture(&world, &printed));
+        // The monitor checks changes, so it needs the state before the first step.
+        world.check_properties()?;
         for (number, line) in (1..).zip(&script.steps) {
             // Advance the clock by 1 ms per step, so that steps can be told apart in the trace.
             world.sim.sleep(Duration::from_millis(1)).await;
@@ -114,6 +116,7 @@ pub(super) struct World {
     pub(super) mode: Option<UnsafeMode>,
     autosync: bool,
     skip_redundant: bool,
+    is_strict: bool,
     /// The disks of crashed servers, where durability is assumed.
     disks: BTreeMap<Server, Saved>,
 }
@@ -147,9 +150,12 @@ impl World {
         config: Config,
         source: &'static str,
     ) -> World {
-        let monitor = script.invariants.then(|| {
-            PropertyMonitor::new(&script.disks, script.committed, script.voters.is_some())
-        });
+        // The monitor does not see the logs of scripted servers, which may be part of a quorum.
+        let has_unknown_quorum =
+            script.voters.is_some() || script.servers.iter().any(|id| !script.real.contains(id));
+        let monitor = script
+            .invariants
+            .then(|| PropertyMonitor::new(&script.disks, script.committed, has_unknown_quorum));
         let mut world = World {
             sim,
             source,
@@ -165,6 +171,7 @@ impl World {
             mode: script.mode,
             autosync: script.autosync,
             skip_redundant: script.skip_redundant,
+            is_strict: script.is_strict,
             disks: BTreeMap::new(),
         };
 
@@ -206,6 +213,9 @@ impl World {
     }
 
     pub(super) async fn play(&mut self, text: &str, step: &Step) -> ScenarioResult {
+        if self.is_strict {
+            self.require_effective(step)?;
+        }
         match step {
             Step::Timeout(server, timer) => self.timeout(*server, *timer)?,
             Step::Deliver(link) => {
@@ -237,7 +247,7 @@ impl World {
             }
             Step::Sync(server, writes) => self.sync(*server, *writes).await,
             Step::Crash(server, keep) => self.crash(*server, *keep),
-            Step::Restart(server) => self.restart(*server).await,
+            Step::Restart(server) => self.restart(*server).await?,
             Step::Given(server, input) => self.step(*server, (**input).clone(), None),
             Step::Joined(notified, server) => {
                 self.step(*notified, Input::Joined { server: *server }, None)
@@ -326,11 +336,17 @@ impl World {
         real.crash(keep);
     }
 
-    async fn restart(&mut self, server: Server) {
+    async fn restart(&mut self, server: Server) -> ScenarioResult {
+        self.require_real(server)?;
+        if self.is_strict && self.disks.get(&server).is_some_and(|disk| disk.log.base().0 > 0) {
+            let message = format!("{server} has a snapshot, but no disk to restore it from.");
+            return Err(self.impossible_step(message, "Add the line `durable`.", server));
+        }
         if !self.real.contains_key(&server) {
             let disk = self.disks.remove(&server);
             self.start(server, disk).await;
         }
+        Ok(())
     }
 
     pub(super) fn step(&mut self, server: Server, input: Input, cause: Option<Stamp>) {
@@ -425,10 +441,24 @@ impl World {
 
     /// Returns the position of a message among those in flight.
     pub(super) fn find(&self, text: &str, link: &Selector) -> Result<usize, Expectation> {
-        let mut matching =
-            self.packets.iter().enumerate().filter(|(_, packet)| link.matches(packet));
-        let matching = matching.nth(link.position).map(|(number, _)| number);
-        matching.ok_or_else(|| self.no_such_message(text, link.from, link.to))
+        let is_match = |position: &usize| link.matches(&self.packets[*position]);
+        let matching = Vec::from_iter((0..self.packets.len()).filter(is_match));
+        if let Some(position) = matching.get(link.position) {
+            return Ok(*position);
+        }
+        if matching.is_empty() {
+            return Err(self.no_such_message(text, link.from, link.to));
+        }
+        let message = format!(
+            "The line selects message {}, but only {} of that kind from {} to {} {} in flight.",
+            link.position + 1,
+            matching.len(),
+            link.from,
+            link.to,
+            if matching.len() == 1 { "is" } else { "are" }
+        );
+        let advice = format!("{} should have sent more of them by now.", link.from);
+        Err(self.impossible_step(message, &advice, link.from))
     }
 
     /// Creates the failure for a message that the script expects but that was never sent.
@@ -443,7 +473,8 @@ impl World {
         };
         let is_leader =
             self.real.get(&from).is_some_and(|real| real.core.state().role == Role::Leader);
-        if is_leader && kind.starts_with(['A', 'h']) {
+        // Only a graded script is known to wait for a message that the paper requires.
+        if is_leader && kind.starts_with(['A', 'h']) && !self.is_strict {
             return unmet(
                 "§5.2",
                 format!(
