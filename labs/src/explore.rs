@@ -9,8 +9,8 @@ use crate::layout::{paragraph, row};
 use crate::student_files::StudentFiles;
 use crate::targets::{Binary, Workspace};
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
-use scenario::ExplorationProgress;
 use scenario::line::{ExploredLine, Line, PresetLine};
+use scenario::{ExplorationProgress, external};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -30,17 +30,13 @@ const INCOMPLETE_EXIT_CODE: u8 = 3;
 /// Runs the command.
 pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     let (program, mut presets) = build_explorer()?;
-    if scenario::external::command().is_some() {
-        let list = StudentFiles::load(&Workspace::current()?.root)?;
-        for bounds in &arguments.bounds {
-            if !is_in_course(&expand_preset(bounds, &presets), &list) {
-                return Err(CliError::usage(format!(
-                    "cannot explore `{bounds}`: membership changes and leadership transfers need \
-                     lab 4, which this starter does not include"
-                )));
-            }
+    for bounds in &arguments.bounds {
+        if needs_lab4(&expand_preset(bounds, &presets)) {
+            require_rust_core(&format!("explore `{bounds}`"))?;
         }
-        presets.retain(|preset| is_in_course(&preset.bounds, &list));
+    }
+    if why_lab4_cannot_run()?.is_some() {
+        presets.retain(|preset| !needs_lab4(&preset.bounds));
     }
     if arguments.list {
         print!("{}", list(&presets));
@@ -60,6 +56,9 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     let mut has_violation = false;
     let mut is_incomplete = false;
     for bounds in selected {
+        if needs_lab4(&expand_preset(bounds, &presets)) {
+            announce_rust_core(&format!("`{bounds}`"));
+        }
         let (exploration, elapsed) = explore(&program, bounds, arguments)?;
         if arguments.format == Format::Human {
             // The description of a preset no longer applies if its numbers are overridden.
@@ -90,15 +89,48 @@ fn expand_preset(bounds: &str, presets: &[PresetLine]) -> String {
     Vec::from_iter(words).join(" ")
 }
 
-/// Returns whether a course has the code that these bounds run. Lab 4's actions always run the core
-/// in Rust, which a Python starter has only as stubs until it gets that lab.
-pub fn is_in_course(bounds: &str, list: &StudentFiles) -> bool {
-    let needs_lab4 = LAB4_BOUNDS.iter().any(|key| {
+fn needs_lab4(bounds: &str) -> bool {
+    LAB4_BOUNDS.iter().any(|key| {
         // A later value overrides an earlier one.
         let value = bounds.rsplit(' ').find_map(|word| word.strip_prefix(key)?.strip_prefix('='));
         value.is_some_and(|value| value.parse::<u64>().is_ok_and(|number| number > 0))
-    });
-    !needs_lab4 || list.parts.iter().any(|part| part.lab == "lab4a")
+    })
+}
+
+/// Returns whether a course has the code that these bounds run.
+pub fn is_in_course(bounds: &str, list: &StudentFiles) -> bool {
+    !needs_lab4(bounds) || list.parts.iter().any(|part| part.lab == "lab4a")
+}
+
+/// Lab 4 always runs the core in Rust. Returns the reason if that is not the code under test: a
+/// Python starter has only its stubs until it gets that lab, and `--core` names another program.
+fn why_lab4_cannot_run() -> Result<Option<&'static str>, CliError> {
+    if external::command().is_none() {
+        return Ok(None);
+    }
+    let list = StudentFiles::load(&Workspace::current()?.root)?;
+    Ok(if !is_in_course("changes=1", &list) {
+        Some("need lab 4, which this starter does not include")
+    } else if std::env::var_os(external::OPTION_VAR).is_some() {
+        Some("need lab 4, which always runs the core in Rust; remove --core")
+    } else {
+        None
+    })
+}
+
+/// Refuses an action of lab 4, such as "play a.script", unless the core in Rust is under test.
+pub(crate) fn require_rust_core(action: &str) -> Result<(), CliError> {
+    let Some(reason) = why_lab4_cannot_run()? else { return Ok(()) };
+    Err(CliError::usage(format!(
+        "cannot {action}: membership changes and leadership transfers {reason}"
+    )))
+}
+
+/// Says which core runs bounds or a script of lab 4, if lab 2 uses another one.
+pub(crate) fn announce_rust_core(subject: &str) {
+    if external::command().is_some() {
+        eprintln!("note: {subject} uses lab 4, so it runs the core in Rust");
+    }
 }
 
 fn runs_by_default(preset: &str) -> bool {

@@ -26,6 +26,10 @@ pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
     let program = match shards::read_script(&script) {
         Some(_) => shards::build(&Workspace::current()?)?,
         None => {
+            if has_voters_line(&script) {
+                explore::require_rust_core(&format!("play {}", path.display()))?;
+                explore::announce_rust_core(&path.display().to_string());
+            }
             let (program, _presets) = explore::build_explorer()?;
             program
         }
@@ -40,6 +44,12 @@ pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
     println!("{}: all steps played, {} events, no rule broken", run.scenario, run.events);
     print!("  rules       {rules}\n{}", trace_rows(&run));
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns whether a script enables lab 4. The test program reports a script that is unreadable.
+fn has_voters_line(script: &Path) -> bool {
+    let text = tracecheck::text::read(script).unwrap_or_default();
+    text.lines().any(|line| line.split_whitespace().next() == Some("voters"))
 }
 
 impl Binary {

@@ -71,6 +71,14 @@ fn unwritable_paths_are_rejected() {
 }
 
 #[test]
+fn scripts_of_lab_4_are_rejected_with_another_core() {
+    for script in ["demos/no-joint.script", "demos/early-vote.script"] {
+        let (code, stderr) = labs(&["play", script, "--core", "./my-core"], Path::new("."));
+        assert!(code == Some(2) && stderr.contains("runs the core in Rust"), "{script}: {stderr}");
+    }
+}
+
+#[test]
 fn commands_outside_a_workspace_fail() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     for arguments in [
