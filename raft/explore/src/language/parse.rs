@@ -27,8 +27,6 @@ pub enum ScriptError {
     UnknownServer(Server),
     #[error("line {number}: `{text}` names an unknown server")]
     UnknownServerInStep { number: usize, text: String },
-    #[error("{0} starts with a snapshot, which needs a disk; add the line `durable`")]
-    SnapshotWithoutDisk(Server),
 }
 
 impl Script {
@@ -67,7 +65,7 @@ impl Script {
         Ok(script)
     }
 
-    /// Checks that the script defines every server that it names, and that each of them can start.
+    /// Checks that the script defines every server that it names.
     fn check(&self) -> Result<(), ScriptError> {
         if self.servers.is_empty() {
             return Err(ScriptError::NoServers);
@@ -79,11 +77,6 @@ impl Script {
             && (voters.is_empty() || !self.servers.starts_with(voters))
         {
             return Err(ScriptError::Voters);
-        }
-        for (server, saved) in self.disks.iter() {
-            if saved.snap.is_some() && self.real.contains(server) && !self.durable {
-                return Err(ScriptError::SnapshotWithoutDisk(*server));
-            }
         }
 
         let is_unknown = |server: &Server| !self.servers.contains(server);

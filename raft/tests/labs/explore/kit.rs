@@ -173,7 +173,8 @@ fn check_bounds(text: &str, choose: &mut impl FnMut(usize) -> usize) -> anyhow::
 
 /// A line that cannot take effect or be checked fails with its cause, and does not blame the core.
 fn every_line_of_a_script_counts() -> anyhow::Result<()> {
-    let commit = "elect s1 with s2\nsettle\npropose s1 a\nsettle";
+    let restart = "elect s1 with s2\npropose s1 a\nsettle\nsnapshot s1 2 x\ncrash s1\nrestart s1";
+    let snapshot = "disk s1 term=1 log=1,1 snapshot=1\ndisk s2 term=1 log=1,1";
     let cases = [
         ("crash s1\nexpect s1 role=leader", "s1 is down"),
         ("crash s2\nexchange s1 s2 until s2 log=1", "s2 is down"),
@@ -186,7 +187,10 @@ fn every_line_of_a_script_counts() -> anyhow::Result<()> {
         ("timeout s1\nanswer s2->s1 prevote granted", "s2 is a real server"),
         ("elect s1 with s2\nchange s1 voters=s1", "has no `voters` line"),
         ("elect s1 with s2\ntransfer s1 s2", "has no `voters` line"),
-        (&format!("{commit}\nsnapshot s1 2 x\ncrash s1\nrestart s1"), "s1 has a snapshot"),
+        (&format!("{restart}\nexpect s1 snapshot=2"), "Completed"),
+        (&format!("{restart}\nexpect s1 commit=2"), "add the line `durable`"),
+        (&format!("{snapshot}\nask s3->s1 vote term=2\nexpect s1->s3 refused"), "Completed"),
+        (&format!("{snapshot}\nelect s1 with s2\nsettle"), "add the line `durable`"),
         ("elect s1 with s2\ndeliver s1->s2 entries 2", "message 2, but only 1"),
         ("elect s1 with s2\nsettle\ndeliver s1->s2 entries", "No AppendEntries"),
         ("exchange s1 s2 until s2 log=1", "s2 should have one entry"),
@@ -243,7 +247,6 @@ fn invalid_scripts_are_rejected() -> anyhow::Result<()> {
         ("servers s1 s2\nanswer s1->s2", "line 2 cannot be read"),
         ("servers s1 s2\nmax_entries 0", "line 2 cannot be read"),
         ("servers s1 s2\nexchange s1 s2 until s7 log=1", "names an unknown server"),
-        ("servers s1 s2\nreal s1\ndisk s1 term=1 log=1 snapshot=1", "add the line `durable`"),
     ];
     for (text, expected_message) in cases {
         match super::play(text) {

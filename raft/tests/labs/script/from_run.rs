@@ -73,8 +73,8 @@ pub(crate) fn from_run(
     let lines = lines.take();
     if lines.len() > MAX_STEPS {
         bail!(
-            "the run has more than {MAX_STEPS} steps, which is too many to display; use `cargo \
-             labs shrink` to find a shorter run"
+            "the run has more than {MAX_STEPS} steps, which is too many to display; view its \
+             trace instead, which `cargo labs replay` writes with --trace FILE"
         );
     }
     Ok(format!("{head}{}\n", lines.join("\n")))

@@ -18,8 +18,10 @@ use raft::core::{
 };
 use raft::stepping;
 use raft_explore::properties::{PropertyMonitor, View};
-use scenario::{Expectation, Run, ScenarioResult, unmet};
+use scenario::{Ending, Expectation, Run, ScenarioResult, unmet};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 use tracecheck::Witness;
 
@@ -66,8 +68,12 @@ pub(crate) fn run(
         ..Setup::new(name, script.servers.len() as u8)
     };
     let config = setup.config();
-    simulate_without_servers(0, setup, move |sim, tally| async move {
+    let needs_disk: Rc<Cell<bool>> = Rc::default();
+    let shared_needs_disk = needs_disk.clone();
+    let run = simulate_without_servers(0, setup, move |sim, tally| async move {
         let mut world = World::new(sim, &script, config, source).await;
+        shared_needs_disk.set(world.needs_disk.get());
+        world.needs_disk = shared_needs_disk;
         let printed = tally.take_printed();
         scenario::report_moment(0, 0, || Moment::capture(&world, &printed));
         // The monitor checks changes, so it needs the state before the first step.
@@ -89,7 +95,23 @@ pub(crate) fn run(
             })?;
         }
         Ok(())
-    })
+    });
+    if needs_disk.get() { mention_missing_disk(run) } else { run }
+}
+
+/// Without `durable`, a server's snapshot is not restored completely. A script that does not rely
+/// on it still passes, but a failure may be the script's fault.
+fn mention_missing_disk(mut run: Run) -> Run {
+    let sentence = match &mut run.ending {
+        Ending::Violation(failure) => &mut failure.sentence,
+        Ending::Expectation(failure) => &mut failure.sentence,
+        _ => return run,
+    };
+    sentence.insert_str(
+        0,
+        "The script starts a server from a snapshot, so add the line `durable` first. ",
+    );
+    run
 }
 
 pub(super) struct World {
@@ -117,6 +139,9 @@ pub(super) struct World {
     autosync: bool,
     skip_redundant: bool,
     is_strict: bool,
+    /// Whether a server has started from a snapshot in a script without `durable`. It is shared,
+    /// because a rule violation ends the simulation at any point.
+    needs_disk: Rc<Cell<bool>>,
     /// The disks of crashed servers, where durability is assumed.
     disks: BTreeMap<Server, Saved>,
 }
@@ -172,6 +197,7 @@ impl World {
             autosync: script.autosync,
             skip_redundant: script.skip_redundant,
             is_strict: script.is_strict,
+            needs_disk: Rc::default(),
             disks: BTreeMap::new(),
         };
 
@@ -206,6 +232,11 @@ impl World {
 
     /// Starts a real server with `saved` on its disk, or with the disk's existing contents.
     async fn start(&mut self, server: Server, saved: Option<Saved>) {
+        let has_snapshot =
+            saved.as_ref().is_some_and(|saved| saved.log.base().0 > 0 || saved.snap.is_some());
+        if has_snapshot && self.config.durability == Durability::Assumed {
+            self.needs_disk.set(true);
+        }
         let World { sim, config, skip_redundant, packets, .. } = self;
         let real =
             RealServer::start(sim, server, config.clone(), saved, *skip_redundant, packets).await;
@@ -338,10 +369,6 @@ impl World {
 
     async fn restart(&mut self, server: Server) -> ScenarioResult {
         self.require_real(server)?;
-        if self.is_strict && self.disks.get(&server).is_some_and(|disk| disk.log.base().0 > 0) {
-            let message = format!("{server} has a snapshot, but no disk to restore it from.");
-            return Err(self.impossible_step(message, "Add the line `durable`.", server));
-        }
         if !self.real.contains_key(&server) {
             let disk = self.disks.remove(&server);
             self.start(server, disk).await;
