@@ -20,8 +20,8 @@ use labrpc_sim::Plan;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Instant;
 
 /// Maximum number of runs for shrinking. `--budget` overrides it.
@@ -256,11 +256,16 @@ impl Runner<'_> {
             && seed > self.first_failures[scenario_index].load(Ordering::Relaxed)
     }
 
-    /// Returns the result of a task, or `None` if it is skipped.
-    fn run(&self, task: Task) -> Option<RunLine> {
-        if self.is_skipped(task) {
-            return None;
-        }
+    /// Returns the tasks that are not skipped when their turn comes. There may be billions.
+    fn tasks(&self) -> impl Iterator<Item = Task> + Send {
+        self.scenarios.iter().enumerate().flat_map(move |(scenario_index, scenario)| {
+            let seeds = self.options.seeds.for_scenario(scenario);
+            let tasks = seeds.map(move |seed| Task { scenario_index, seed });
+            tasks.take_while(move |task| !self.is_skipped(*task))
+        })
+    }
+
+    fn run(&self, task: Task) -> RunLine {
         let options = self.options;
         let line = thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), || {
             run_line(&self.scenarios[task.scenario_index], task.seed, options)
@@ -268,63 +273,60 @@ impl Runner<'_> {
         if line.verdict != RunVerdict::Pass {
             self.first_failures[task.scenario_index].fetch_min(task.seed, Ordering::Relaxed);
         }
-        Some(line)
+        line
     }
 }
 
 /// Runs every scenario with every seed on `jobs` threads. Prints each result as soon as all earlier
 /// ones are printed.
 fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
-    let mut tasks = Vec::new();
-    for (scenario_index, scenario) in scenarios.iter().enumerate() {
-        tasks
-            .extend(options.seeds.for_scenario(scenario).map(|seed| Task { scenario_index, seed }));
-    }
     let first_failures = scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
     let runner = Runner { scenarios, options, first_failures };
 
     let mut runs = 0;
-    let mut print = |task, line: Option<RunLine>| match line {
+    let mut print = |task, line: RunLine| {
         // Check again whether the task is skipped. All earlier results are known here, so which
         // lines are omitted does not depend on thread timing.
-        Some(line) if !runner.is_skipped(task) => {
-            runs += 1;
-            write_line(&Line::Run(line).to_json())
+        if runner.is_skipped(task) {
+            return Ok(());
         }
-        _ => Ok(()),
+        runs += 1;
+        write_line(&Line::Run(line).to_json())
     };
 
     if options.jobs == 1 {
         // Print each result before the next run starts, so that if the program crashes, the output
         // shows which run was in progress.
-        for task in tasks {
+        for task in runner.tasks() {
             print(task, runner.run(task))?;
         }
     } else {
-        run_in_parallel(&tasks, options.jobs, |task| runner.run(task), print)?;
+        let jobs = runner.tasks().take(options.jobs).count();
+        run_in_parallel(runner.tasks(), jobs, |task| runner.run(task), print)?;
     }
     write_line(&Line::End { runs }.to_json())
 }
 
 /// Executes the tasks on `jobs` threads and prints the results in task order.
-fn run_in_parallel<T: Copy + Sync, R: Send>(
-    tasks: &[T],
+fn run_in_parallel<T: Copy + Send, R: Send>(
+    tasks: impl Iterator<Item = T> + Send,
     jobs: usize,
     work: impl Fn(T) -> R + Sync,
     mut print: impl FnMut(T, R) -> io::Result<()>,
 ) -> io::Result<()> {
-    let next = AtomicUsize::new(0);
+    let tasks = Mutex::new(tasks.enumerate());
+    let next_task = || tasks.lock().unwrap_or_else(PoisonError::into_inner).next();
     let (sender, receiver) = mpsc::channel();
     std::thread::scope(|scope| {
-        for _ in 0..jobs.min(tasks.len()) {
+        for _ in 0..jobs {
             let sender = sender.clone();
-            let next = &next;
+            let next_task = &next_task;
             let work = &work;
             scope.spawn(move || {
-                while let Some((index, task)) = next_task(next, tasks) {
+                while let Some((index, task)) = next_task() {
                     // The receiver is dropped only if standard output is closed, in which case the
                     // remaining results are useless.
-                    if sender.send((index, work(task))).is_err() {
+                    if sender.send((index, (task, work(task)))).is_err() {
                         return;
                     }
                 }
@@ -337,19 +339,13 @@ fn run_in_parallel<T: Copy + Sync, R: Send>(
         let mut next_to_print = 0;
         for (index, result) in receiver {
             waiting.insert(index, result);
-            while let Some(result) = waiting.remove(&next_to_print) {
-                print(tasks[next_to_print], result)?;
+            while let Some((task, result)) = waiting.remove(&next_to_print) {
+                print(task, result)?;
                 next_to_print += 1;
             }
         }
         Ok(())
     })
-}
-
-/// Claims the next task that no thread has started, and returns it with its position.
-fn next_task<T: Copy>(next: &AtomicUsize, tasks: &[T]) -> Option<(usize, T)> {
-    let index = next.fetch_add(1, Ordering::Relaxed);
-    tasks.get(index).map(|task| (index, *task))
 }
 
 fn run_line(scenario: &Scenario, seed: u64, options: &Options) -> RunLine {
