@@ -104,7 +104,7 @@ pub fn is_in_course(bounds: &str, list: &StudentFiles) -> bool {
 
 /// Lab 4 always runs the core in Rust. Returns the reason if that is not the code under test: a
 /// Python starter has only its stubs until it gets that lab, and `--core` names another program.
-fn why_lab4_cannot_run() -> Result<Option<&'static str>, CliError> {
+pub(crate) fn why_lab4_cannot_run() -> Result<Option<&'static str>, CliError> {
     if external::command().is_none() {
         return Ok(None);
     }

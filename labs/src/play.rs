@@ -5,7 +5,7 @@ use crate::cli::PlayArguments;
 use crate::error::CliError;
 use crate::explore;
 use crate::replay::{trace_rows, writable_file};
-use crate::step::shards;
+use crate::step::{Script, needs_lab4, shards};
 use crate::table;
 use crate::targets::{Binary, Workspace};
 use scenario::line::{Line, RunLine, RunVerdict};
@@ -49,7 +49,7 @@ pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
 /// Returns whether a script enables lab 4. The test program reports a script that is unreadable.
 fn has_voters_line(script: &Path) -> bool {
     let text = tracecheck::text::read(script).unwrap_or_default();
-    text.lines().any(|line| line.split_whitespace().next() == Some("voters"))
+    Script::parse(&text).is_ok_and(|script| needs_lab4(&script.head))
 }
 
 impl Binary {

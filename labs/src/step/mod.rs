@@ -18,7 +18,7 @@ pub(crate) mod shards;
 
 use crate::cli::StepArguments;
 use crate::error::CliError;
-use crate::explore::build_explorer;
+use crate::explore::{self, build_explorer};
 use crate::progress::Course;
 use crate::targets::{Binary, Workspace};
 use crate::watch::{Sources, build};
@@ -28,6 +28,7 @@ use scenario::line::Line;
 use serde::Deserialize;
 use serde_json::json;
 pub use session::Script;
+pub(crate) use session::needs_lab4;
 use session::{Configuration, Session};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
@@ -104,18 +105,24 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         }
     };
     let mut configurations = configurations(arguments.servers);
-    if workspace.is_prebuilt() {
-        configurations.retain(|other| [ELECTIONS, LOGS, DISKS].contains(&other.name));
+    if explore::why_lab4_cannot_run()?.is_some() {
+        configurations.retain(|configuration| !needs_lab4(&configuration.head));
     }
     let script = match &arguments.what {
         None => {
             let name = default_configuration(&workspace);
             let default = configurations.iter().find(|configuration| configuration.name == name);
-            let head = default.expect("every default is a configuration").head.clone();
+            // Without lab 4, the last configuration is the closest one.
+            let head = default.or(configurations.last()).expect("lab 2 has some").head.clone();
             Script { head, steps: Vec::new() }
         }
         Some(name) => load_script(&program, name, arguments.seed, &workspace.root)?,
     };
+    if needs_lab4(&script.head) {
+        let name = arguments.what.as_deref().unwrap_or("this session");
+        explore::require_rust_core(&format!("step through {name}"))?;
+        explore::announce_rust_core(name);
+    }
     let questions = match &arguments.questions {
         None => json!([]),
         Some(file) => read_questions(file)?,
@@ -235,7 +242,7 @@ fn default_configuration(workspace: &Workspace) -> &'static str {
     let course = Course::load(workspace).ok();
     let part = course.as_ref().and_then(Course::current);
     match part.map(|part| part.lab.as_str()) {
-        Some("lab1" | "lab2a") => ELECTIONS,
+        Some("lab0a" | "lab0b" | "lab1" | "lab2a") => ELECTIONS,
         Some("lab2b") => LOGS,
         Some("lab4a") => MEMBERSHIP,
         Some("lab4b") => NO_JOINT,
@@ -274,7 +281,11 @@ pub fn convert_run(
     root: &Path,
 ) -> Result<(Script, Vec<String>), CliError> {
     let mut matches = program.list()?;
-    matches.retain(|scenario| scenario.name.starts_with(scenario::current_name(test)));
+    let prefix = scenario::current_name(test);
+    matches.retain(|scenario| scenario.name.starts_with(prefix));
+    if matches.iter().any(|scenario| scenario.name == prefix) {
+        matches.retain(|scenario| scenario.name == prefix);
+    }
     let is_seeded = matches.iter().all(|scenario| scenario.seeded);
     let matches: Vec<String> = matches.into_iter().map(|scenario| scenario.name).collect();
     let [name] = &matches[..] else {
@@ -307,11 +318,19 @@ pub fn convert_run(
 /// Returns the script of a Raft test that does not depend on the seed. Unseeded tests without a
 /// script are explorations, which consist of thousands of runs.
 pub fn script_path(test: &str, root: &Path) -> Option<PathBuf> {
-    // A file is named after its test, without the part and the number at the start.
-    let name = test.splitn(3, '_').last().unwrap_or_default();
-    let file = root.join(Layout::of(root).scripts_dir()).join(name).with_extension("script");
     let secret = root.join(Layout::SECRET_TESTS_DIR).join(test).with_extension("script");
-    [secret, file].into_iter().find(|path| path.is_file())
+    if secret.is_file() {
+        return Some(secret);
+    }
+
+    // A file has the current or a former name of its test, without the part and the number.
+    let part_and_number = test.strip_suffix(test.splitn(3, '_').last()?)?;
+    let files = std::fs::read_dir(root.join(Layout::of(root).scripts_dir())).ok()?;
+    files.flatten().find_map(|file| {
+        let name =
+            format!("{part_and_number}{}", file.file_name().to_str()?.strip_suffix(".script")?);
+        (scenario::current_name(&name) == test).then(|| file.path())
+    })
 }
 
 /// Reads a script from a file or from a demo.

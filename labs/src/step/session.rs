@@ -73,6 +73,11 @@ impl Script {
     }
 }
 
+/// Returns whether a script with this [`Script::head`] runs the code of lab 4.
+pub(crate) fn needs_lab4(head: &str) -> bool {
+    head.lines().any(|line| line.split_whitespace().next() == Some("voters"))
+}
+
 /// A cluster that a session can start with.
 #[derive(Serialize)]
 pub(super) struct Configuration {
@@ -211,9 +216,16 @@ impl Session {
         let run =
             result.unwrap_or_else(|| Err(program.no_answer_error("play these steps", status)))?;
 
-        last.clone_from(script);
         let ending =
             if run.verdict == RunVerdict::Pass { None } else { Some(run_ending(&run, &trace)) };
+        // The page needs at least the moment before the first step.
+        if known_count == 0
+            && moments.is_empty()
+            && let Some(ending) = &ending
+        {
+            return Err(CliError::failed(format!("cannot start the servers: {}", ending.sentence)));
+        }
+        last.clone_from(script);
         Ok(PlayResult { moments, ending })
     }
 
@@ -223,6 +235,8 @@ impl Session {
         let _guard = self.last_script.lock().unwrap_or_else(PoisonError::into_inner);
         let trace = self.folder.path().join("trace.jsonl");
         let page = self.folder.path().join("trace.html");
+        // An earlier page would hide a failure. There is none at first.
+        let _ = fs::remove_file(&page);
         let program = raftlab_cargo::program("tracecheck").map_err(CliError::failed)?;
         let mut command = Command::new(&program);
         command.arg("view").arg(&trace).arg("--output").arg(&page);

@@ -5,7 +5,7 @@ const KEYS = [
   ["Home End", "first step, last step", { Home: () => toStep(0), End: () => toStep(session.moments.length - 1) }],
   ["space", "start or pause autoplay", { " ": () => byId("play").click() }],
   ["d", "deliver the oldest message", { d: () => {
-    const [first] = now().messages;
+    const first = now().messages.find(({ orphan }) => !orphan);
     if (!first) tell("There is no message to deliver.");
     else if (canGoOn()) act(`deliver ${first.link}`);
   } }],
@@ -61,7 +61,7 @@ async function follow(build) {
 }
 
 function keep() {
-  const name = make("input", { value: "my-story", required: true, pattern: "[a-z0-9_-]+", ariaLabel: "Name", title: "Lowercase letters, digits, - and _" });
+  const name = make("input", { value: "my-story", required: true, pattern: "[a-z0-9_\\-]+", ariaLabel: "Name", title: "Lowercase letters, digits, - and _" });
   const form = make("form", { method: "dialog", onsubmit: async (event) => {
     event.preventDefault();
     const answer = await fetch("keep", { method: "POST", headers: { "Content-Type": "application/json" },
