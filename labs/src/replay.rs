@@ -10,7 +10,7 @@ use crate::table::{self, Row};
 use crate::targets::{Request, Seeds, Traces, Workspace};
 use scenario::last_result::{ExplainedResult, tested_ms};
 use scenario::line::{CauseKind, Listed, RunLine, RunVerdict};
-use scenario::shell_word;
+use scenario::{Plan, shell_word};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -117,6 +117,7 @@ fn replay_file(
     let schedule = Schedule::read(file)?;
     let path = file.display();
     let Schedule { test, seed, cause, plan, .. } = &schedule;
+    let option = scenario::external::option();
     let (suites, kit_fingerprint) = suites(arguments, test)?;
     let (suite, test) = run::find_scenario(&suites, test)
         .map_err(|error| CliError { message: format!("{path}: {error}"), ..error })?;
@@ -126,26 +127,22 @@ fn replay_file(
     {
         return Err(CliError::usage(format!(
             "{path} was written for a different version of the kit, which numbers faults \
-             differently: shrink the run again with `cargo labs shrink {test} {seed}`"
+             differently: shrink the run again with `cargo labs shrink {test} {seed}{option}`"
         )));
     }
 
-    let replay_command = format!(
-        "cargo labs replay {}{}",
-        shell_word(&path.to_string()),
-        scenario::external::option()
-    );
+    let replay_command = format!("cargo labs replay {}{option}", shell_word(&path.to_string()));
     let (binary, _cores) = suite.binary.isolated_if(arguments.apart)?;
     let result = binary.run_with_plan((test, *seed), plan, &replay_command, trace)?;
 
     // Compare the result with the failure that was shrunk.
     let failure = schedule.failure.trim_end_matches('.');
     let is_same_failure = result.key.as_ref() == Some(cause);
-    if !is_same_failure && test_cannot_finish(&result) {
+    if !is_same_failure && *plan != Plan::default() && test_cannot_finish(&result) {
         print_note(&format!(
             "The original failure no longer occurs: {failure}. The shrunk run is otherwise \
-             inconclusive, because the test cannot finish without the parts that were removed. \
-             Check whether the full run passes: cargo labs replay {test} {seed}"
+             inconclusive, because the test may need the parts that were removed. Check whether \
+             the full run passes: cargo labs replay {test} {seed}{option}"
         ));
         return Ok(ExitCode::FAILURE);
     }
@@ -153,7 +150,7 @@ fn replay_file(
     if result.verdict == RunVerdict::Pass {
         print_note(&format!(
             "The original failure no longer occurs: {failure}. Check that the full run also \
-             passes: cargo labs replay {test} {seed}"
+             passes: cargo labs replay {test} {seed}{option}"
         ));
     } else if !is_same_failure {
         print_note(&format!("This failure differs from the original one, which was: {failure}."));

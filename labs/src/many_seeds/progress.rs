@@ -245,9 +245,11 @@ pub(super) fn check_directory(directory: &Path) -> Result<(), CliError> {
             || name.starts_with(PROGRAM_PREFIX)
             || (name.starts_with("report.") && name.ends_with(".part"))
     };
+    // Other commands also write `traces` and `report.json`.
+    let is_ours = [PROGRESS_FILE, LOCK_FILE].iter().any(|name| directory.join(name).is_file());
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
-        if !is_known(&name) {
+        if !is_ours || !is_known(&name) {
             return Err(CliError::usage(format!(
                 "{} contains {name}, which `soak` and `stress` did not create: choose an empty or \
                  new directory with --dir",

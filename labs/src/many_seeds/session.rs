@@ -8,8 +8,10 @@ use super::progress::{Batch, Identity, Progress, check_directory};
 use super::totals::{Failures, TimeSpent, Totals};
 use crate::cli::{Format, ManySeedsArguments};
 use crate::error::CliError;
+use crate::python;
 use crate::run::{self, Suite};
 use crate::shrink::relative_path;
+use crate::student_files::PYTHON_CORE;
 use crate::targets::Binary;
 use anyhow::Context;
 use indicatif::HumanCount;
@@ -78,6 +80,32 @@ pub(crate) struct Session {
     end: u64,
     jobs: usize,
     stops_at_crash: bool,
+    /// The core when the session was opened.
+    core: Core,
+}
+
+/// The code that lab 2 tests.
+#[derive(PartialEq, Eq)]
+enum Core {
+    /// It is part of the test programs.
+    Rust,
+    /// The contents of the student's file. Every batch reads that file again.
+    Python(Vec<u8>),
+    /// Nothing shows whether another program has changed, so its runs are never resumed.
+    Other,
+}
+
+impl Core {
+    fn current() -> Core {
+        match external::command().and_then(|command| command.split_whitespace().last()) {
+            None => Core::Rust,
+            Some(python::SERVER) => {
+                let source = raftlab_cargo::workspace_root().join(PYTHON_CORE);
+                Core::Python(std::fs::read(source).unwrap_or_default())
+            }
+            Some(_) => Core::Other,
+        }
+    }
 }
 
 /// A scenario, and the session's copy of the program that contains it.
@@ -136,7 +164,8 @@ impl Session {
     pub(crate) fn open(options: &Options<'_>, suites: &[Suite]) -> Result<Session, CliError> {
         let selected = run::select(suites, options.tests)?;
         let ManySeedsArguments { from, jobs, dir, fresh, .. } = options.arguments;
-        let identity = Identity::new(hash(suites)?, *from);
+        let core = Core::current();
+        let identity = Identity::new(hash(suites, &core)?, *from);
         let target = suites.first().context("no test program was built")?.binary.target();
 
         let directory = match dir {
@@ -166,6 +195,7 @@ impl Session {
             end: options.end()?,
             jobs: jobs.map_or_else(run::default_jobs, std::num::NonZeroUsize::get),
             stops_at_crash: options.stops_at_crash,
+            core,
         })
     }
 
@@ -202,7 +232,7 @@ impl Session {
     pub(crate) fn run(&mut self) -> Result<(), CliError> {
         let total = self.scenarios().map(|scenario| self.total_runs(scenario)).sum();
         let completed = self.completed_runs();
-        announce(completed, total);
+        announce(completed, total, &self.core);
         eprintln!("Progress: {}", relative_path(self.progress.directory()));
         if completed == total {
             return Ok(());
@@ -231,6 +261,12 @@ impl Session {
                     continue;
                 }
             };
+            if batch.scenario.starts_with("lab2") && Core::current() != self.core {
+                return Err(CliError::failed(format!(
+                    "cannot continue: {PYTHON_CORE} has changed. Run the command again to test the \
+                     new version"
+                )));
+            }
             self.progress.record(batch)?;
             size.adapt(start.elapsed(), self.jobs);
         }
@@ -345,7 +381,8 @@ impl Session {
         if self.stops_at_crash {
             return Err(CliError::failed(format!(
                 "the test program crashed in {name} with seed {seed}: {failure}. Earlier progress \
-                 is saved. To reproduce the crash, run `cargo labs replay {name} {seed}`"
+                 is saved. To reproduce the crash, run `cargo labs replay {name} {seed}{}`",
+                external::option()
             )));
         }
         bar.print(&format!("{name}, seed {seed}: the test program crashed: {failure}"));
@@ -385,9 +422,11 @@ impl Session {
 }
 
 /// Tells the user whether the command starts, resumes or has nothing left to do.
-fn announce(completed: u64, total: u64) {
+fn announce(completed: u64, total: u64, core: &Core) {
     let count = HumanCount(total);
-    if completed == 0 {
+    if *core == Core::Other {
+        eprintln!("Starting {count} runs. Runs of this core cannot be resumed.");
+    } else if completed == 0 {
         eprintln!(
             "Starting {count} runs. Press Ctrl-C to stop, and run the same command again to resume."
         );
@@ -399,8 +438,8 @@ fn announce(completed: u64, total: u64) {
     }
 }
 
-/// Returns the hash of the programs' contents.
-fn hash(suites: &[Suite]) -> Result<String, CliError> {
+/// Returns the hash of the programs' contents and of the core.
+fn hash(suites: &[Suite], core: &Core) -> Result<String, CliError> {
     let mut hasher = Xxh3::new();
     for path in suites.iter().map(|suite| suite.binary.path()) {
         let bytes = std::fs::read(path)
@@ -408,14 +447,11 @@ fn hash(suites: &[Suite]) -> Result<String, CliError> {
         hasher.update(&bytes);
     }
 
-    if std::env::var_os(external::OPTION_VAR).is_some() {
-        // Hash the time, so that runs with `--core` are never resumed. Nothing shows whether that
-        // program has changed.
-        hasher.update(format!("{:?}", std::time::SystemTime::now()).as_bytes());
-    } else if let Some(command) = external::command() {
-        hasher.update(command.as_bytes());
-        let source = raftlab_cargo::workspace_root().join(crate::student_files::PYTHON_CORE);
-        hasher.update(&std::fs::read(source).unwrap_or_default());
+    hasher.update(external::command().unwrap_or_default().as_bytes());
+    match core {
+        Core::Rust => {}
+        Core::Python(source) => hasher.update(source),
+        Core::Other => hasher.update(format!("{:?}", std::time::SystemTime::now()).as_bytes()),
     }
     Ok(format!("{:032x}", hasher.digest128()))
 }

@@ -222,7 +222,11 @@ fn scenario_totals(scenario: &Listed, totals: Totals) -> ScenarioTotals {
 
 fn failure_entry(failures: Failures) -> FailureEntry {
     let first = failures.seeds.first().copied().unwrap_or_default();
-    FailureEntry { replay: format!("cargo labs replay {} {first}", failures.scenario), failures }
+    let option = scenario::external::option();
+    FailureEntry {
+        replay: format!("cargo labs replay {} {first}{option}", failures.scenario),
+        failures,
+    }
 }
 
 /// Lists the counts of all the judge's rules, followed by those of a project's own rules.

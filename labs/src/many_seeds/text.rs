@@ -106,7 +106,9 @@ fn heading(number: usize, group: &Group) -> String {
 
     // Shorten the cause to fit on the line, next to the number, the separators and a small margin.
     const RESERVED_COLUMNS: usize = 7;
-    let max_width = WIDTH.saturating_sub(runs.chars().count() + prefix.len() + RESERVED_COLUMNS);
+    const MIN_COLUMNS: usize = 8;
+    let used_columns = runs.chars().count() + prefix.len() + RESERVED_COLUMNS;
+    let max_width = WIDTH.saturating_sub(used_columns).max(MIN_COLUMNS);
     let cause: String = match group.cause.chars().count() {
         length if length > max_width => {
             group.cause.chars().take(max_width - 1).chain(['…']).collect()

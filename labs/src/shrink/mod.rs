@@ -29,9 +29,11 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     let (suites, kit) = suites(arguments.binary.as_deref(), std::slice::from_ref(&arguments.test))?;
     let (suite, test) = run::find_scenario(&suites, &arguments.test)?;
     let program = &suite.binary;
-    let shrunk = program.shrink(test, arguments.seed, arguments.runs.map(|runs| runs.get()))?;
-    let path =
-        out.unwrap_or_else(|| default_dir(&program.target()).join(file_name(test, arguments.seed)));
+    // As in every other command, a script runs only with seed 0.
+    let is_seeded = suite.scenarios.iter().any(|listed| listed.name == test && listed.seeded);
+    let seed = if is_seeded { arguments.seed } else { 0 };
+    let shrunk = program.shrink(test, seed, arguments.runs.map(|runs| runs.get()))?;
+    let path = out.unwrap_or_else(|| default_dir(&program.target()).join(file_name(test, seed)));
     write(&Schedule::from_shrunk(&shrunk, kit), &shrunk, &path)?;
     match arguments.format {
         Format::Json => println!("{}", Line::Shrunk(shrunk).to_json()),

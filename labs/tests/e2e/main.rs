@@ -24,6 +24,7 @@ fn main() -> ExitCode {
         #[cfg(unix)]
         Ok("slow") => return scenario::main(&watch::slow_scenarios(), Vec::new()),
         Ok("slow-first-seed") => return scenario::main(&[suite::slow_first_seed()], Vec::new()),
+        Ok("editing") => return scenario::main(&suite::editing_scenarios(), Vec::new()),
         Ok(_) => return scenario::main(&suite::scenarios(), Vec::new()),
         Err(_) => {}
     }
@@ -37,6 +38,8 @@ fn main() -> ExitCode {
         step::an_election_can_be_played_and_explained,
         step::an_impossible_step_is_explained_and_not_added,
         step::a_scripted_test_needs_no_seed,
+        step::tests_are_found_by_their_full_names,
+        step::scripts_that_cannot_start_are_reported,
         step::a_lost_message_is_sent_again,
         step::the_next_step_answers_a_question,
         step::automatic_play_has_the_selected_faults_and_is_reproducible,

@@ -18,6 +18,7 @@ tests![
     stress_prints_its_report,
     a_crash_is_reported_with_its_seed,
     mismatched_progress_is_rejected,
+    results_of_different_cores_are_not_mixed,
     usage_errors_are_one_sentence,
 ];
 
@@ -313,14 +314,42 @@ fn mismatched_progress_is_rejected() {
     );
 }
 
+fn results_of_different_cores_are_not_mixed() {
+    for name in ["soak", "stress"] {
+        let root = directory();
+        fs::create_dir_all(root.path().join("raft/src/python")).expect("a folder");
+        let run = |core: &str, options: &[&str]| {
+            let mut command =
+                command(&[&[name, "lab2a", "--seeds=1", "--dir=runs"], options].concat());
+            command.current_dir(root.path()).env_remove("CARGO_MANIFEST_DIR");
+            command.env("CARGO_TARGET_DIR", root.path());
+            output_of(command.env("RAFTLAB_SUITE", "editing").env("RAFTLAB_CORE", core)).2
+        };
+        let python = labs::python::command("python3");
+        for (core, options, expected) in [
+            (python.as_str(), &[][..], "raft.py has changed"),
+            (&python, &["--fresh"], "Starting 2 runs"),
+            (&python, &[], "already done"),
+            ("./my-core", &["--fresh"], "cannot be resumed"),
+            ("./my-core", &[], "belongs to a different build"),
+        ] {
+            let stderr = run(core, options);
+            assert!(stderr.contains(expected), "{name} with {core}: {stderr}");
+        }
+    }
+}
+
 fn usage_errors_are_one_sentence() {
     let dir = directory();
     let path_of = |name: &str| dir.path().join(name);
     fs::write(path_of("file"), "").expect("a file");
     fs::create_dir(path_of("photos")).expect("a directory");
     fs::write(path_of("photos").join("cat.jpg"), "").expect("a file");
+    fs::create_dir_all(path_of("results").join("traces")).expect("a directory");
+    fs::create_dir(path_of("grades")).expect("a directory");
+    fs::write(path_of("grades").join("report.json"), "").expect("a file");
     let max_seed = u64::MAX.to_string();
-    let cases: [(&[&str], &str, &str); 7] = [
+    let cases: [(&[&str], &str, &str); 9] = [
         (
             &["soak", "--seeds", "0"],
             "new",
@@ -340,6 +369,8 @@ fn usage_errors_are_one_sentence() {
             "photos contains cat.jpg, which `soak` and `stress` did not create: choose an empty or \
              new",
         ),
+        (&["stress", "lab2a_03", "--fresh"], "results", "results contains traces, which "),
+        (&["soak", "lab2a_03"], "grades", "grades contains report.json, which "),
         (&["stress"], "new", "<TEST>"),
     ];
     for (arguments, directory, expected) in cases {

@@ -63,6 +63,11 @@ fn a_shrunk_run_can_be_replayed() {
         stdout.contains("\nThis failure differs from the original one, which was: "),
         "{stdout}"
     );
+    // If nothing was removed, another unmet expectation is a real failure.
+    let unchanged = "schedule = 1\ntest = 'lab2c_02'\nseed = 3\ncause = 'E1'\nfailure = 'x'\n";
+    fs::write(&file, unchanged).expect("it can be written");
+    let (_, stdout, _) = replay_file(&file);
+    assert!(stdout.contains("\nThis failure differs from the original one"), "{stdout}");
 }
 
 fn names_may_be_prefixes_and_paths_may_contain_spaces() {
@@ -143,6 +148,8 @@ fn invalid_files_are_rejected() {
     assert!(stderr.starts_with("error: --out expects a file, but "), "{stderr}");
     let (_, _, stderr) = labs(&["shrink", "lab2c_01_troubled", "2"]);
     assert_eq!(stderr, "error: nothing to shrink: lab2c_01_troubled passes with seed 2\n");
+    let (_, _, stderr) = labs(&["shrink", "lab2a_03", "7"]);
+    assert_eq!(stderr, "error: nothing to shrink: lab2a_03_script passes with seed 0\n");
 }
 
 /// Returns the scenario, the seed and the trace hash of every run, as printed by the test program.
@@ -174,4 +181,10 @@ fn a_run_does_not_depend_on_other_runs() {
     assert_eq!(parallel, expected, "the hashes differ with parallel runs");
     let isolated = hashes(&["--names", "lab2c_01_troubled", "--seed", "11"]);
     assert!(expected.contains(&isolated[0]), "the hash differs without other runs");
+    for jobs in ["1", "2"] {
+        let seeds = u64::MAX.to_string();
+        let runs =
+            hashes(&["--names", names, "--seeds", &seeds, "--until-failure", "--jobs", jobs]);
+        assert_eq!(runs, [0, 1, 12].map(|index| expected[index].clone()), "with many seeds");
+    }
 }

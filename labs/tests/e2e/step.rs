@@ -132,6 +132,43 @@ pub(crate) fn a_scripted_test_needs_no_seed() {
     );
 }
 
+/// Exports a session. Returns the error output.
+fn export(arguments: &[&str]) -> String {
+    let folder = crate::directory();
+    let mut command = Command::new(testkit::built_program("labs"));
+    command.args(["step", "--binary"]).arg(program()).args(arguments);
+    command.arg("--export").arg(folder.path().join("page.html"));
+    crate::output_of(command.current_dir(testkit::workspace_root())).2
+}
+
+pub(crate) fn tests_are_found_by_their_full_names() {
+    // The scripts of these tests have their former names.
+    for test in ["lab2a_07_late_votes", "lab2d_11_compacted_log_compared"] {
+        assert_eq!(export(&[test]), "");
+    }
+    for (test, is_ambiguous) in [("lab2a_edit", false), ("lab2a_edi", true)] {
+        let mut command = crate::command(&["step", test]);
+        let (_, _, stderr) = crate::output_of(command.env("RAFTLAB_SUITE", "editing"));
+        assert_eq!(stderr.contains("ambiguous"), is_ambiguous, "{stderr}");
+    }
+}
+
+pub(crate) fn scripts_that_cannot_start_are_reported() {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    // The first two logs break a rule while the third server is still starting.
+    let head = "servers s1 s2 s3\nreal s1 s2 s3\nreplicate\ndurable\ndisk s1 term=2 log=1,2\n\
+                disk s2 term=2 log=2,2\ndisk s3 term=1";
+    for script in [head, &format!("{head}\ntimeout s1")] {
+        fs::write(file.path(), script).expect("the file can be written");
+        let stderr = export(&[crate::path_text(file.path())]);
+        assert!(stderr.starts_with("error: cannot start the servers: "), "{stderr}");
+    }
+    for demo in ["no-joint", "early-vote"] {
+        let stderr = export(&[demo, "--core", "./my-core"]);
+        assert!(stderr.contains("runs the core in Rust"), "{stderr}");
+    }
+}
+
 pub(crate) fn a_lost_message_is_sent_again() {
     let mut browser = Browser::start();
     let step = Step::start(&[]);

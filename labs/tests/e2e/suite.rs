@@ -44,6 +44,15 @@ pub(crate) fn slow_first_seed() -> Scenario {
     })
 }
 
+/// Returns scenarios that change the core in Python while they run, as a student might.
+pub(crate) fn editing_scenarios() -> Vec<Scenario> {
+    let edit: fn(u64) -> Run = |seed| {
+        std::fs::write(labs::student_files::PYTHON_CORE, "# Edited.").expect("the folder exists");
+        run_election("steady", seed, 1)
+    };
+    vec![scenario("lab2a_edit", true, edit), scenario("lab2a_edit_again", true, edit)]
+}
+
 /// Returns whether this seed triggers the bug in `one_in_a_thousand`.
 pub(crate) fn has_bug(seed: u64) -> bool {
     xxhash_rust::xxh3::xxh3_64(&seed.to_le_bytes()) % 1_000 == 2
