@@ -8,7 +8,7 @@ use super::words::{
     entry_at, link_set, members, number, parse_expected, parse_granted, parse_saved,
     scripted_request, selector, timer,
 };
-use labrpc::decode;
+use labrpc::{decode, encode};
 use raft::core::{Input, Server};
 use raftlab_types::sorted::SortedMap;
 
@@ -41,6 +41,7 @@ impl Script {
             voters: None,
             mode: None,
             skip_impossible: false,
+            is_strict: false,
             disks: SortedMap::default(),
             replicate: false,
             durable: false,
@@ -236,6 +237,12 @@ fn parse_answer(rest: &[&str]) -> Option<Step> {
 /// Joins one or more words.
 fn join_words(rest: &[&str], from: usize) -> Option<String> {
     rest.get(from..).filter(|words| !words.is_empty()).map(|words| words.join(" "))
+}
+
+/// Returns the line that passes any input to a server.
+pub fn given_line(server: Server, input: &Input) -> String {
+    let hex: String = encode(input).iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("given {server} {hex}")
 }
 
 /// Decodes a recorded input.

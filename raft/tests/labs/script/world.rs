@@ -18,8 +18,10 @@ use raft::core::{
 };
 use raft::stepping;
 use raft_explore::properties::{PropertyMonitor, View};
-use scenario::{Expectation, Run, ScenarioResult, unmet};
+use scenario::{Ending, Expectation, Run, ScenarioResult, unmet};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 use tracecheck::Witness;
 
@@ -66,10 +68,16 @@ pub(crate) fn run(
         ..Setup::new(name, script.servers.len() as u8)
     };
     let config = setup.config();
-    simulate_without_servers(0, setup, move |sim, tally| async move {
+    let needs_disk: Rc<Cell<bool>> = Rc::default();
+    let shared_needs_disk = needs_disk.clone();
+    let run = simulate_without_servers(0, setup, move |sim, tally| async move {
         let mut world = World::new(sim, &script, config, source).await;
+        shared_needs_disk.set(world.needs_disk.get());
+        world.needs_disk = shared_needs_disk;
         let printed = tally.take_printed();
         scenario::report_moment(0, 0, || Moment::capture(&world, &printed));
+        // The monitor checks changes, so it needs the state before the first step.
+        world.check_properties()?;
         for (number, line) in (1..).zip(&script.steps) {
             // Advance the clock by 1 ms per step, so that steps can be told apart in the trace.
             world.sim.sleep(Duration::from_millis(1)).await;
@@ -87,7 +95,23 @@ pub(crate) fn run(
             })?;
         }
         Ok(())
-    })
+    });
+    if needs_disk.get() { mention_missing_disk(run) } else { run }
+}
+
+/// Without `durable`, a server's snapshot is not restored completely. A script that does not rely
+/// on it still passes, but a failure may be the script's fault.
+fn mention_missing_disk(mut run: Run) -> Run {
+    let sentence = match &mut run.ending {
+        Ending::Violation(failure) => &mut failure.sentence,
+        Ending::Expectation(failure) => &mut failure.sentence,
+        _ => return run,
+    };
+    sentence.insert_str(
+        0,
+        "The script starts a server from a snapshot, so add the line `durable` first. ",
+    );
+    run
 }
 
 pub(super) struct World {
@@ -114,6 +138,10 @@ pub(super) struct World {
     pub(super) mode: Option<UnsafeMode>,
     autosync: bool,
     skip_redundant: bool,
+    is_strict: bool,
+    /// Whether a server has started from a snapshot in a script without `durable`. It is shared,
+    /// because a rule violation ends the simulation at any point.
+    needs_disk: Rc<Cell<bool>>,
     /// The disks of crashed servers, where durability is assumed.
     disks: BTreeMap<Server, Saved>,
 }
@@ -147,9 +175,12 @@ impl World {
         config: Config,
         source: &'static str,
     ) -> World {
-        let monitor = script.invariants.then(|| {
-            PropertyMonitor::new(&script.disks, script.committed, script.voters.is_some())
-        });
+        // The monitor does not see the logs of scripted servers, which may be part of a quorum.
+        let has_unknown_quorum =
+            script.voters.is_some() || script.servers.iter().any(|id| !script.real.contains(id));
+        let monitor = script
+            .invariants
+            .then(|| PropertyMonitor::new(&script.disks, script.committed, has_unknown_quorum));
         let mut world = World {
             sim,
             source,
@@ -165,6 +196,8 @@ impl World {
             mode: script.mode,
             autosync: script.autosync,
             skip_redundant: script.skip_redundant,
+            is_strict: script.is_strict,
+            needs_disk: Rc::default(),
             disks: BTreeMap::new(),
         };
 
@@ -199,6 +232,11 @@ impl World {
 
     /// Starts a real server with `saved` on its disk, or with the disk's existing contents.
     async fn start(&mut self, server: Server, saved: Option<Saved>) {
+        let has_snapshot =
+            saved.as_ref().is_some_and(|saved| saved.log.base().0 > 0 || saved.snap.is_some());
+        if has_snapshot && self.config.durability == Durability::Assumed {
+            self.needs_disk.set(true);
+        }
         let World { sim, config, skip_redundant, packets, .. } = self;
         let real =
             RealServer::start(sim, server, config.clone(), saved, *skip_redundant, packets).await;
@@ -206,6 +244,9 @@ impl World {
     }
 
     pub(super) async fn play(&mut self, text: &str, step: &Step) -> ScenarioResult {
+        if self.is_strict {
+            self.require_effective(step)?;
+        }
         match step {
             Step::Timeout(server, timer) => self.timeout(*server, *timer)?,
             Step::Deliver(link) => {
@@ -237,7 +278,7 @@ impl World {
             }
             Step::Sync(server, writes) => self.sync(*server, *writes).await,
             Step::Crash(server, keep) => self.crash(*server, *keep),
-            Step::Restart(server) => self.restart(*server).await,
+            Step::Restart(server) => self.restart(*server).await?,
             Step::Given(server, input) => self.step(*server, (**input).clone(), None),
             Step::Joined(notified, server) => {
                 self.step(*notified, Input::Joined { server: *server }, None)
@@ -326,11 +367,13 @@ impl World {
         real.crash(keep);
     }
 
-    async fn restart(&mut self, server: Server) {
+    async fn restart(&mut self, server: Server) -> ScenarioResult {
+        self.require_real(server)?;
         if !self.real.contains_key(&server) {
             let disk = self.disks.remove(&server);
             self.start(server, disk).await;
         }
+        Ok(())
     }
 
     pub(super) fn step(&mut self, server: Server, input: Input, cause: Option<Stamp>) {
@@ -425,10 +468,24 @@ impl World {
 
     /// Returns the position of a message among those in flight.
     pub(super) fn find(&self, text: &str, link: &Selector) -> Result<usize, Expectation> {
-        let mut matching =
-            self.packets.iter().enumerate().filter(|(_, packet)| link.matches(packet));
-        let matching = matching.nth(link.position).map(|(number, _)| number);
-        matching.ok_or_else(|| self.no_such_message(text, link.from, link.to))
+        let is_match = |position: &usize| link.matches(&self.packets[*position]);
+        let matching = Vec::from_iter((0..self.packets.len()).filter(is_match));
+        if let Some(position) = matching.get(link.position) {
+            return Ok(*position);
+        }
+        if matching.is_empty() {
+            return Err(self.no_such_message(text, link.from, link.to));
+        }
+        let message = format!(
+            "The line selects message {}, but only {} of that kind from {} to {} {} in flight.",
+            link.position + 1,
+            matching.len(),
+            link.from,
+            link.to,
+            if matching.len() == 1 { "is" } else { "are" }
+        );
+        let advice = format!("{} should have sent more of them by now.", link.from);
+        Err(self.impossible_step(message, &advice, link.from))
     }
 
     /// Creates the failure for a message that the script expects but that was never sent.
@@ -443,7 +500,8 @@ impl World {
         };
         let is_leader =
             self.real.get(&from).is_some_and(|real| real.core.state().role == Role::Leader);
-        if is_leader && kind.starts_with(['A', 'h']) {
+        // Only a graded script is known to wait for a message that the paper requires.
+        if is_leader && kind.starts_with(['A', 'h']) && !self.is_strict {
             return unmet(
                 "§5.2",
                 format!(
