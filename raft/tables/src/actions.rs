@@ -218,6 +218,11 @@ impl Cluster {
         Ok(self.world.last_id)
     }
 
+    /// Proposes the empty command, which clears the service's state and has no number.
+    pub(crate) fn propose_empty(&mut self, server: Server) -> ScenarioResult {
+        self.request(server, &|id| Input::Propose { id, command: Vec::new() })
+    }
+
     pub(crate) fn read(&mut self, server: Server) -> ScenarioResult {
         self.request(server, &|id| Input::Read { id })
     }

@@ -1,12 +1,13 @@
 //! A small Raft cluster for one test case (*row*). It steps the servers' cores directly, and holds
 //! their timers, disks and messages. The row decides when each message arrives.
 //!
-//! Messages take no time, nor do syncs unless a row asks for that, and nothing is random. A cluster
+//! Messages and syncs take no time unless a row asks for that, and nothing is random. A cluster
 //! without a trace can be forked, so rows share the steps that they have in common.
 
 use crate::endless::LastExchange;
 use crate::service::Service;
 use crate::set::{Members, Set, position};
+use crate::slow_link::SlowLink;
 use crate::trace::Trace;
 use labrpc::schema::Stamp;
 use raft::core::{
@@ -82,6 +83,8 @@ enum Timeout {
     Timer(Server, Timer),
     /// The oldest lost call is reported as failed.
     LostCall,
+    /// The oldest reply on the slow link arrives.
+    SlowReply,
 }
 
 /// What has happened before a row starts.
@@ -103,6 +106,7 @@ pub(crate) struct World {
     pub(crate) connected: Set,
     /// Whether RequestVote messages are lost even between connected servers.
     pub(crate) loses_votes: bool,
+    pub(crate) slow_link: SlowLink,
     pub(crate) now: Ms,
     pub(crate) packets: VecDeque<Packet>,
     /// The last ID given to a command or request.
@@ -223,6 +227,7 @@ impl Cluster {
             self.lose(packet);
         }
         self.world.lost_calls.retain(|lost| lost.packet.caller() != me);
+        self.world.slow_link.replies.retain(|reply| reply.packet.to != me);
         self.world.unanswered.retain(|open| open.server != me);
 
         let node = &mut self.world.nodes[position(me)];
@@ -322,8 +327,8 @@ impl Cluster {
         }
     }
 
-    /// Waits for the next timer or failed call, at most until `deadline`, and handles it. Returns
-    /// `false` if there was none.
+    /// Waits for the next timer, failed call or slow reply, at most until `deadline`, and handles
+    /// it. Returns `false` if there was none.
     pub(crate) fn tick(&mut self, deadline: Ms) -> Result<bool, Expectation> {
         let Some((at, timeout)) = self.next_timeout().filter(|(at, _)| *at <= deadline) else {
             self.advance_clock(deadline);
@@ -334,6 +339,7 @@ impl Cluster {
         match timeout {
             Timeout::Timer(server, timer) => self.fire(server, timer)?,
             Timeout::LostCall => self.fail_oldest_call()?,
+            Timeout::SlowReply => self.deliver_slow_reply()?,
         }
         Ok(true)
     }
@@ -360,7 +366,8 @@ impl Cluster {
         }
     }
 
-    /// Returns the earliest timeout and its time. In a tie, a lost call precedes the timers.
+    /// Returns the earliest timeout and its time. In a tie, a lost call precedes the timers, and
+    /// a slow reply follows them.
     fn next_timeout(&self) -> Option<(Ms, Timeout)> {
         let mut next = self.world.lost_calls.front().map(|lost| (lost.fails_at, Timeout::LostCall));
         for (server, node) in self.world.servers.iter().zip(&self.world.nodes) {
@@ -371,6 +378,11 @@ impl Cluster {
                     next = Some((at, Timeout::Timer(server, timer)));
                 }
             }
+        }
+        if let Some(reply) = self.world.slow_link.replies.front()
+            && next.is_none_or(|(earliest, _)| reply.arrives_at < earliest)
+        {
+            next = Some((reply.arrives_at, Timeout::SlowReply));
         }
         next
     }
@@ -398,9 +410,12 @@ impl Cluster {
         }
     }
 
-    /// Delivers a message, or loses it if its link is down.
+    /// Delivers a message, unless its link is down or slow.
     pub(crate) fn deliver(&mut self, packet: Packet) -> ScenarioResult {
-        self.deliver_as(packet, false)
+        match self.world.slow_link.delay_of(&packet) {
+            Some(ms) => self.delay_reply(packet, ms),
+            None => self.deliver_as(packet, false),
+        }
     }
 
     /// Delivers a reply whose call has been reported as failed.
@@ -408,11 +423,14 @@ impl Cluster {
         self.deliver_as(reply, true)
     }
 
-    fn deliver_as(&mut self, packet: Packet, late: bool) -> ScenarioResult {
+    pub(crate) fn deliver_as(&mut self, packet: Packet, late: bool) -> ScenarioResult {
         let is_lost_vote =
             self.world.loses_votes && matches!(packet.message.request(), Req::Vote(_));
         if is_lost_vote || !self.world.connected.has_ends_of(&packet) {
-            self.lose(packet);
+            // A call is reported as failed only once.
+            if !late {
+                self.lose(packet);
+            }
             return Ok(());
         }
 

@@ -108,7 +108,7 @@ fn fault_patterns(part: Part) -> Vec<[Option<PlannedFault>; 2]> {
 }
 
 /// Returns a disk with entries from these terms. A snapshot covers them up to `snapshot`.
-fn disk(terms: &[Term], snapshot: Index) -> Saved {
+pub(crate) fn disk(terms: &[Term], snapshot: Index) -> Saved {
     let mut service = Service::default();
     let mut entries = Vec::new();
     for (&term, index) in terms.iter().zip(1..) {

@@ -4,8 +4,12 @@
 //! Each part of the course has one *story*, a fixed sequence of elections, commands and failures
 //! ([`Story::play`]). Each test case (*row*) plays that story with one kind of value made extreme.
 //! A *burst* is five commands that are proposed at once. Only the middle three are padded.
+//!
+//! Most steps of a story take no time, so few timers fire. A *lasting* story pauses after each step
+//! for three rounds of every timer, and also has empty commands.
 
 use crate::cluster::{Cluster, OpenRequest, Past};
+use crate::goals::THREE_ROUNDS_MS;
 use crate::service::{Service, command};
 use crate::set::{S1, S2, S3, Set};
 use crate::{Part, Row};
@@ -14,8 +18,8 @@ use scenario::{Expectation, ScenarioResult, unmet};
 
 /// The sizes at which other implementations split messages, writes and deliveries.
 const THRESHOLDS: [usize; 4] = [32 << 10, 64 << 10, 128 << 10, 1 << 20];
-/// Long enough for three election timeouts on every server.
-const OUTAGE_MS: u64 = 2_000;
+/// How long a lasting story delays a leader's syncs: three heartbeats, but no election timeout.
+const SLOW_SYNC_MS: u64 = 150;
 /// The values at which a number that is stored in too few bits overflows.
 const BOUNDARIES: [u64; 2] = [1 << 16, 1 << 32];
 
@@ -23,6 +27,7 @@ const BOUNDARIES: [u64; 2] = [1 << 16, 1 << 32];
 #[derive(Clone, Copy)]
 struct Story {
     part: Part,
+    is_lasting: bool,
     voters: Set,
     /// Commands and snapshots have sizes around this one.
     bytes: usize,
@@ -33,7 +38,17 @@ struct Story {
 }
 
 pub(crate) fn rows(part: Part) -> Vec<Row> {
-    let ordinary = Story { part, voters: Set::first(3), bytes: 40, term: 1, index: 0, last_id: 9 };
+    stories(Story::ordinary(part), &THRESHOLDS, 3)
+}
+
+/// Returns the rows with lasting stories. The last one has the largest numbers.
+pub(crate) fn lasting_rows(part: Part) -> Vec<Row> {
+    stories(Story { is_lasting: true, ..Story::ordinary(part) }, &[1 << 20], 1)
+}
+
+/// Returns a row for each cluster size, for each of `sizes`, and for each distance from a boundary.
+fn stories(ordinary: Story, sizes: &[usize], max_distance: u64) -> Vec<Row> {
+    let part = ordinary.part;
     let mut rows = Vec::new();
 
     // In lab 4A, one more server joins.
@@ -45,7 +60,7 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
     }
 
     if !matches!(part, Part::Elections | Part::Reads) {
-        for bytes in THRESHOLDS {
+        for &bytes in sizes {
             let data = if part.has_snapshots() { "Commands and snapshots" } else { "Commands" };
             let description = format!("{data} have up to {} bytes.", bytes + 1);
             rows.push(Story { bytes, ..ordinary }.to_row(description));
@@ -55,7 +70,7 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
     // Start just below each boundary. Each distance makes the numbers cross it at another point of
     // the story. A story uses up IDs faster than terms, so they start further below.
     for boundary in BOUNDARIES {
-        for distance in 1..=3 {
+        for distance in 1..=max_distance {
             let term = boundary - distance;
             let last_id = boundary - 7 * distance;
             let index = if part.has_snapshots() { last_id } else { 0 };
@@ -67,7 +82,7 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
             let story = Story { term, index, last_id, ..ordinary };
             rows.push(story.to_row(format!("{subject} grow beyond {boundary}.")));
         }
-        if part == Part::Elections {
+        if part == Part::Elections && !ordinary.is_lasting {
             rows.push(compare_logs(boundary));
         }
     }
@@ -97,6 +112,11 @@ fn compare_logs(boundary: Term) -> Row {
 }
 
 impl Story {
+    fn ordinary(part: Part) -> Story {
+        let voters = Set::first(3);
+        Story { part, is_lasting: false, voters, bytes: 40, term: 1, index: 0, last_id: 9 }
+    }
+
     fn to_row(self, description: String) -> Row {
         let config = Config { max_chunk: 64 << 10, ..self.part.config_with_disks(self.voters) };
         let disks = vec![self.disk(); self.voters.len() as usize];
@@ -143,6 +163,7 @@ impl Story {
         cluster.promote(S1, self.voters, Role::Leader)?;
         if self.part == Part::Elections {
             for _ in 0..3 {
+                self.pause(cluster, self.voters)?;
                 self.replace_leader(cluster)?;
             }
             return self.lose_quorum(cluster);
@@ -175,6 +196,14 @@ impl Story {
         }
     }
 
+    /// Lets a lasting story pause. These servers must keep their leader meanwhile.
+    fn pause(self, cluster: &mut Cluster, servers: Set) -> ScenarioResult {
+        if self.is_lasting {
+            cluster.keep_leader(servers)?;
+        }
+        Ok(())
+    }
+
     /// Waits until the connected members have delivered a command. In lab 3A, a read follows.
     fn await_delivery(self, cluster: &mut Cluster, command: u64) -> ScenarioResult {
         let leader = cluster.await_leader(cluster.world.connected & self.voters)?;
@@ -183,7 +212,7 @@ impl Story {
             let leader = cluster.await_leader(cluster.world.connected)?;
             cluster.await_read(leader)?;
         }
-        Ok(())
+        self.pause(cluster, cluster.world.connected & self.voters)
     }
 
     fn commit_one_by_one(self, cluster: &mut Cluster) -> ScenarioResult {
@@ -201,6 +230,9 @@ impl Story {
     /// Proposes commands of all sizes at once, and returns the number of the last one.
     fn propose_burst(self, cluster: &mut Cluster, leader: Server) -> Result<u64, Expectation> {
         if self.part != Part::Elections {
+            if self.is_lasting {
+                cluster.propose_empty(leader)?;
+            }
             for bytes in self.sizes() {
                 propose(cluster, leader, bytes)?;
             }
@@ -248,6 +280,10 @@ impl Story {
             let new_leader = cluster.await_leader(others)?;
             last_command = self.propose_burst(cluster, new_leader)?;
             cluster.settle()?;
+            if self.is_lasting {
+                cluster.keep_leader(others)?;
+                check_stepped_down(cluster, old_leader)?;
+            }
         } else {
             self.lose_quorum(cluster)?;
         }
@@ -267,7 +303,7 @@ impl Story {
     /// Connects only half of the servers for a while. The judge checks that none of them is elected.
     fn lose_quorum(self, cluster: &mut Cluster) -> ScenarioResult {
         cluster.connect(self.group(S1, (self.voters.len() / 2).max(1)));
-        cluster.run_for(OUTAGE_MS)?;
+        cluster.run_for(THREE_ROUNDS_MS)?;
         cluster.connect(self.voters);
         cluster.await_leader(self.voters).map(drop)
     }
@@ -280,6 +316,9 @@ impl Story {
         cluster.slow_down_disk(leader);
         let last_command = self.propose_burst(cluster, leader)?;
         cluster.settle()?;
+        if self.is_lasting {
+            cluster.run_for(SLOW_SYNC_MS)?;
+        }
         while cluster.complete_sync(leader)? {
             cluster.settle()?;
         }
@@ -301,10 +340,14 @@ impl Story {
         cluster.restart(leader);
         self.await_delivery(cluster, last_command)?;
 
-        // Nothing tells a leader that a follower has restarted, so this takes another command.
+        // Nothing tells a leader that a follower has restarted, so this takes another command, or
+        // the next quorum check.
         let leader = cluster.await_leader(self.voters)?;
         for follower in (self.voters - Set::of([leader])).iter() {
             cluster.restart(follower);
+        }
+        if self.is_lasting {
+            self.await_delivery(cluster, last_command)?;
         }
         let last_command = propose(cluster, leader, 0)?;
         self.await_delivery(cluster, last_command)
@@ -318,12 +361,14 @@ impl Story {
         let last_command = self.propose_burst(cluster, S1)?;
         cluster.change_voters(S1, all)?;
         cluster.await_delivery(all, last_command)?;
+        self.pause(cluster, all)?;
 
         // The successor has not received this command when the transfer starts.
         let leader = cluster.await_leader(all)?;
         let last_command = propose(cluster, leader, self.bytes + 1)?;
         cluster.transfer(leader, newcomer)?;
         cluster.await_delivery(all, last_command)?;
+        self.pause(cluster, all)?;
 
         let voters = all - Set::of([S1]);
         cluster.change_voters(newcomer, voters)?;
@@ -332,8 +377,22 @@ impl Story {
             cluster.restart(server);
         }
         cluster.await_delivery(voters, last_command)?;
+        self.pause(cluster, voters)?;
         cluster.await_answers()
     }
+}
+
+/// Checks a leader that has been cut off for three rounds of every timer.
+fn check_stepped_down(cluster: &Cluster, server: Server) -> ScenarioResult {
+    if !cluster.is_leader(server) {
+        return Ok(());
+    }
+    Err(unmet(
+        "thesis §6.2",
+        format!("{server} was cut off for {} s, and was still a leader.", THREE_ROUNDS_MS / 1_000),
+        "It should have stepped down at the first quorum check without replies.",
+        cluster.witnesses(Set::of([server])),
+    ))
 }
 
 /// Proposes a command to a leader, which must answer with its position. Returns its number.

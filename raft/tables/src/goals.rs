@@ -5,10 +5,12 @@
 use crate::actions::MAX_WAIT_MS;
 use crate::cluster::{Cluster, OpenRequest};
 use crate::set::{Members, Set};
-use raft::core::{ChangeError, Server};
+use raft::core::{ChangeError, Ms, Server};
 use scenario::{Expectation, ScenarioResult, unmet};
 
 const MAX_WAIT_S: u64 = MAX_WAIT_MS / 1_000;
+/// Long enough for three rounds of every timer.
+pub(crate) const THREE_ROUNDS_MS: Ms = 2_000;
 
 impl Cluster {
     /// Waits until these servers follow the same leader, and returns it.
@@ -27,6 +29,39 @@ impl Cluster {
             self.witnesses(servers),
         );
         Err(self.explain_election(servers, failure))
+    }
+
+    /// Waits until these servers follow the same leader, and checks that they keep it for three
+    /// rounds of every timer. Returns the leader.
+    pub(crate) fn keep_leader(&mut self, servers: Set) -> Result<Server, Expectation> {
+        let leader = self.await_leader(servers)?;
+        let term = self.state(leader).term;
+        let start = self.world.now;
+        let has_stepped_down =
+            |cluster: &Cluster| !cluster.is_leader(leader) || cluster.state(leader).term != term;
+        let has_changed =
+            |cluster: &Cluster| has_stepped_down(cluster) || !cluster.unaware(servers).is_empty();
+        if !self.run_until(THREE_ROUNDS_MS, &has_changed)? {
+            return Ok(leader);
+        }
+
+        let (source, problem) = if has_stepped_down(self) {
+            ("thesis §6.2", "it had stepped down".to_owned())
+        } else {
+            ("§5.2", format!("{} no longer followed it", self.unaware(servers)))
+        };
+        Err(unmet(
+            source,
+            format!(
+                "{leader} led term {term}, but {} ms later, {problem}.",
+                self.world.now - start
+            ),
+            format!(
+                "It should have remained the leader of {servers}, because no message between them \
+                 was lost."
+            ),
+            self.witnesses(servers),
+        ))
     }
 
     /// Returns the servers among these that do not follow the current leader.

@@ -31,8 +31,10 @@ mod safety;
 mod search;
 mod service;
 mod set;
+mod slow_link;
 mod slowness;
 mod trace;
+mod transfers;
 
 pub use endless::LastExchange;
 pub use search::answer;
@@ -137,6 +139,23 @@ pub fn slow_new_server(name: &'static str) -> Run {
 /// Plays one story with every cluster size, with large data, and with large numbers.
 pub fn extremes(name: &'static str, part: Part) -> Run {
     judged::play_all(name, extremes::rows(part))
+}
+
+/// Like [`extremes`], but lets every timer fire several times after each step.
+pub fn lasting_extremes(name: &'static str, part: Part) -> Run {
+    Search::LastingExtremes(part).run(name)
+}
+
+/// Runs this part's operations over a link on which every reply takes longer than a call's timeout.
+pub fn slow_link(name: &'static str, part: Part) -> Run {
+    let rows =
+        if part.has_snapshots() { transfers::slow_rows(part) } else { slow_link::rows(part) };
+    judged::play_all(name, rows)
+}
+
+/// Replaces a snapshot with a larger, a smaller or an empty one during its transfer.
+pub fn resized_snapshots(name: &'static str, part: Part) -> Run {
+    Search::ResizedSnapshots(part).run(name)
 }
 
 /// Brings followers with all kinds of logs up to date, with any two faults on the way.

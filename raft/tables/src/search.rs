@@ -6,7 +6,7 @@
 //! confirms the failure and provides its report.
 
 use crate::{Finding, Part, Row, has_passed, try_without_trace};
-use crate::{exchanges, interruptions, judged, loads, membership, outages};
+use crate::{exchanges, extremes, interruptions, judged, loads, membership, outages, transfers};
 use labrpc::{decode, encode};
 use scenario::{Ending, Run, unmet};
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,8 @@ pub(crate) enum Search {
     Exchanges(Part),
     Interruptions(Part),
     Loads(Part),
+    LastingExtremes(Part),
+    ResizedSnapshots(Part),
 }
 
 /// Answers a request of the judging program for a search. Returns `None` for other requests.
@@ -85,7 +87,8 @@ impl Search {
             Search::Outages(part) => outages::rows(part, outages::SHORT_MS),
             Search::Changes { has_reads } => membership::samples(has_reads),
             Search::Loads(part) => loads::rows(part, loads::SHORT_REPETITIONS),
-            Search::Exchanges(_) | Search::Interruptions(_) => {
+            Search::LastingExtremes(_) => self.rows().pop().into_iter().collect(),
+            Search::Exchanges(_) | Search::Interruptions(_) | Search::ResizedSnapshots(_) => {
                 let rows = self.rows();
                 let step = rows.len() / SAMPLES + 1;
                 rows.into_iter().step_by(step).collect()
@@ -99,6 +102,8 @@ impl Search {
             Search::Exchanges(part) => exchanges::rows(part),
             Search::Interruptions(part) => interruptions::rows(part),
             Search::Loads(part) => loads::rows(part, loads::LONG_REPETITIONS),
+            Search::LastingExtremes(part) => extremes::lasting_rows(part),
+            Search::ResizedSnapshots(part) => transfers::resized_rows(part),
             // These depend on how the core behaves, so the search finds them as it goes.
             Search::Changes { .. } => Vec::new(),
         }

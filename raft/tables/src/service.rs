@@ -2,7 +2,8 @@
 //!
 //! A command is a decimal number, padded to the size that a test wants. The service keeps only the
 //! last number and a checksum of all commands. That is enough to detect a server that loses,
-//! reorders or truncates commands, or corrupts a snapshot.
+//! reorders or truncates commands, or corrupts a snapshot. An empty command clears the state, whose
+//! snapshot can then be empty too.
 
 use raft::core::Server;
 
@@ -48,6 +49,10 @@ fn pad(data: &mut Vec<u8>, bytes: usize, first: u8) {
 impl Service {
     /// Applies a command. One that does not start with a number counts as number 0.
     pub(crate) fn apply(&mut self, command: &[u8]) {
+        if command.is_empty() {
+            *self = Service::default();
+            return;
+        }
         let digits = command.iter().take_while(|byte| byte.is_ascii_digit()).count();
         let number = str::from_utf8(&command[..digits]).ok().and_then(|text| text.parse().ok());
         self.last = number.unwrap_or(0);
@@ -58,6 +63,9 @@ impl Service {
     /// Returns a snapshot, padded to `bytes`. The content depends on `server`, so that a mix of
     /// chunks from two servers' snapshots is detected.
     pub(crate) fn snapshot(self, server: Server, bytes: usize) -> Vec<u8> {
+        if bytes == 0 && self == Service::default() {
+            return Vec::new();
+        }
         let mut data = vec![server.0];
         for field in [self.last, self.checksum, bytes as u64] {
             data.extend(field.to_le_bytes());

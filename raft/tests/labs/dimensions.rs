@@ -1,17 +1,43 @@
-//! The tests of labs 2 and 4A that vary what the others keep fixed: sizes, numbers, the content of
-//! replies, the moment of a fault, and the amount of completed work. All of them are tables.
+//! The tests of labs 2 and 4A that vary what the others keep fixed: sizes, numbers, delays, the
+//! content of replies, the moment of a fault, and the amount of completed work. All are tables.
 
 use raft_tables::Part;
 use scenario::Scenario;
 
-pub(crate) const LAB2A: &[Scenario] = &[LAB2A_EXTREMES, LAB2A_SLOW_REPLIES, LAB2A_LEVEL_STATE];
-pub(crate) const LAB2B: &[Scenario] =
-    &[LAB2B_EXTREMES, LAB2B_DIVERGENT_LOGS, LAB2B_INTERRUPTIONS, LAB2B_LEVEL_STATE];
-pub(crate) const LAB2C: &[Scenario] = &[LAB2C_EXTREMES, LAB2C_LEVEL_STATE];
-pub(crate) const LAB2D: &[Scenario] =
-    &[LAB2D_EXTREMES, LAB2D_FAULTY_TRANSFERS, LAB2D_INTERRUPTIONS, LAB2D_LEVEL_STATE];
-pub(crate) const LAB4A: &[Scenario] =
-    &[LAB4A_EXTREMES, LAB4A_INTERRUPTIONS, LAB4A_LEVEL_STATE, LAB4A_SLOW_NEW_SERVER];
+pub(crate) const LAB2A: &[Scenario] = &[
+    LAB2A_EXTREMES,
+    LAB2A_SLOW_REPLIES,
+    LAB2A_LEVEL_STATE,
+    LAB2A_LASTING_EXTREMES,
+    LAB2A_SLOW_LINK,
+];
+pub(crate) const LAB2B: &[Scenario] = &[
+    LAB2B_EXTREMES,
+    LAB2B_DIVERGENT_LOGS,
+    LAB2B_INTERRUPTIONS,
+    LAB2B_LEVEL_STATE,
+    LAB2B_LASTING_EXTREMES,
+    LAB2B_SLOW_LINK,
+];
+pub(crate) const LAB2C: &[Scenario] = &[LAB2C_EXTREMES, LAB2C_LEVEL_STATE, LAB2C_LASTING_EXTREMES];
+pub(crate) const LAB2D: &[Scenario] = &[
+    LAB2D_EXTREMES,
+    LAB2D_FAULTY_TRANSFERS,
+    LAB2D_INTERRUPTIONS,
+    LAB2D_LEVEL_STATE,
+    LAB2D_LASTING_EXTREMES,
+    LAB2D_SLOW_LINK,
+    LAB2D_RESIZED_SNAPSHOTS,
+];
+pub(crate) const LAB4A: &[Scenario] = &[
+    LAB4A_EXTREMES,
+    LAB4A_INTERRUPTIONS,
+    LAB4A_LEVEL_STATE,
+    LAB4A_SLOW_NEW_SERVER,
+    LAB4A_LASTING_EXTREMES,
+    LAB4A_SLOW_LINK,
+    LAB4A_RESIZED_SNAPSHOTS,
+];
 
 const LAB2A_EXTREMES: Scenario = Scenario {
     name: "lab2a_32_extremes",
@@ -47,6 +73,30 @@ const LAB2A_LEVEL_STATE: Scenario = Scenario {
     rules: &[],
     seeded: false,
     run: |_| raft_tables::level_state(LAB2A_LEVEL_STATE.name, Part::Elections),
+};
+
+const LAB2A_LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab2a_35_lasting_extremes",
+    part: "lab2a",
+    points: 0,
+    sentence: "With one to six servers, and with terms beyond 2^16 and 2^32, a leader lasts \
+               through three rounds of every timer, and steps down if it is cut off.",
+    source: "§5.2",
+    rules: &["E1"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LAB2A_LASTING_EXTREMES.name, Part::Elections),
+};
+
+const LAB2A_SLOW_LINK: Scenario = Scenario {
+    name: "lab2a_36_slow_link",
+    part: "lab2a",
+    points: 0,
+    sentence: "Every reply takes 150 or 250 ms: a leader is elected within 5 s, stays the leader, \
+               and is replaced when it is cut off.",
+    source: "§5.2",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::slow_link(LAB2A_SLOW_LINK.name, Part::Elections),
 };
 
 const LAB2B_EXTREMES: Scenario = Scenario {
@@ -97,6 +147,30 @@ const LAB2B_LEVEL_STATE: Scenario = Scenario {
     run: |_| raft_tables::level_state(LAB2B_LEVEL_STATE.name, Part::Replication),
 };
 
+const LAB2B_LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab2b_31_lasting_extremes",
+    part: "lab2b",
+    points: 0,
+    sentence: "With one to six servers, commands of 0 bytes to 1 MiB, and large terms and IDs, a \
+               leader lasts through three rounds of every timer after each command.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LAB2B_LASTING_EXTREMES.name, Part::Replication),
+};
+
+const LAB2B_SLOW_LINK: Scenario = Scenario {
+    name: "lab2b_32_slow_link",
+    part: "lab2b",
+    points: 0,
+    sentence: "Every reply to entries arrives after its call has failed: the leader stays, and \
+               commits the entries or keeps sending them.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::slow_link(LAB2B_SLOW_LINK.name, Part::Replication),
+};
+
 const LAB2C_EXTREMES: Scenario = Scenario {
     name: "lab2c_15_extremes",
     part: "lab2c",
@@ -119,6 +193,18 @@ const LAB2C_LEVEL_STATE: Scenario = Scenario {
     rules: &[],
     seeded: false,
     run: |_| raft_tables::level_state(LAB2C_LEVEL_STATE.name, Part::Persistence),
+};
+
+const LAB2C_LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab2c_17_lasting_extremes",
+    part: "lab2c",
+    points: 0,
+    sentence: "With extreme sizes and numbers, a leader lasts through three rounds of every timer \
+               after each restart. Restarted followers catch up without another command.",
+    source: "Figure 2",
+    rules: &["L9"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LAB2C_LASTING_EXTREMES.name, Part::Persistence),
 };
 
 const LAB2D_EXTREMES: Scenario = Scenario {
@@ -169,6 +255,42 @@ const LAB2D_LEVEL_STATE: Scenario = Scenario {
     run: |_| raft_tables::level_state(LAB2D_LEVEL_STATE.name, Part::Snapshots),
 };
 
+const LAB2D_LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab2d_23_lasting_extremes",
+    part: "lab2d",
+    points: 0,
+    sentence: "With snapshots of up to 1 MiB, and with large terms and indexes, a leader lasts \
+               through three rounds of every timer after each transfer and restart.",
+    source: "§7",
+    rules: &["L12"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LAB2D_LASTING_EXTREMES.name, Part::Snapshots),
+};
+
+const LAB2D_SLOW_LINK: Scenario = Scenario {
+    name: "lab2d_24_slow_link",
+    part: "lab2d",
+    points: 0,
+    sentence: "Every reply to a chunk arrives after its call has failed: the follower still gets \
+               the snapshot, and the entries after it, within 30 s.",
+    source: "Figure 13",
+    rules: &["L12"],
+    seeded: false,
+    run: |_| raft_tables::slow_link(LAB2D_SLOW_LINK.name, Part::Snapshots),
+};
+
+const LAB2D_RESIZED_SNAPSHOTS: Scenario = Scenario {
+    name: "lab2d_25_resized_snapshots",
+    part: "lab2d",
+    points: 0,
+    sentence: "During its transfer, a snapshot is replaced by a larger, a smaller or an empty \
+               one, which arrives intact.",
+    source: "Figure 13",
+    rules: &["L12"],
+    seeded: false,
+    run: |_| raft_tables::resized_snapshots(LAB2D_RESIZED_SNAPSHOTS.name, Part::Snapshots),
+};
+
 const LAB4A_EXTREMES: Scenario = Scenario {
     name: "lab4a_35_extremes",
     part: "lab4a",
@@ -215,4 +337,40 @@ const LAB4A_SLOW_NEW_SERVER: Scenario = Scenario {
     rules: &["L3"],
     seeded: false,
     run: |_| raft_tables::slow_new_server(LAB4A_SLOW_NEW_SERVER.name),
+};
+
+const LAB4A_LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab4a_39_lasting_extremes",
+    part: "lab4a",
+    points: 0,
+    sentence: "With extreme sizes and numbers, a leader lasts through three rounds of every timer \
+               after each change and transfer.",
+    source: "§6",
+    rules: &["M1"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LAB4A_LASTING_EXTREMES.name, Part::Membership),
+};
+
+const LAB4A_SLOW_LINK: Scenario = Scenario {
+    name: "lab4a_40_slow_link",
+    part: "lab4a",
+    points: 0,
+    sentence: "A new server gets a snapshot within 30 s although every reply to a chunk is late, \
+               and then joins.",
+    source: "thesis §4.2.1",
+    rules: &["M1"],
+    seeded: false,
+    run: |_| raft_tables::slow_link(LAB4A_SLOW_LINK.name, Part::Membership),
+};
+
+const LAB4A_RESIZED_SNAPSHOTS: Scenario = Scenario {
+    name: "lab4a_41_resized_snapshots",
+    part: "lab4a",
+    points: 0,
+    sentence: "A new server joins although the snapshot that it is receiving is replaced by a \
+               larger or a smaller one.",
+    source: "thesis §4.2.1",
+    rules: &["M1"],
+    seeded: false,
+    run: |_| raft_tables::resized_snapshots(LAB4A_RESIZED_SNAPSHOTS.name, Part::Membership),
 };
