@@ -9,7 +9,7 @@ use crate::service::{Service, command};
 use crate::set::{Members, S1, S2, S3, Set};
 use crate::slow_link::{Delay, MAX_CATCH_UP_MS, SLOW_MS, VERY_SLOW_MS};
 use crate::{Part, Row};
-use raft::core::{Config, Hard, Index, Log, Ms, Rep, Req, Role, Saved, Server, Snap};
+use raft::core::{Config, Hard, Index, Log, Ms, Rep, Req, Role, Saved, Server, Snap, Timer};
 use raft::stepping::Message;
 use scenario::{ScenarioResult, unmet};
 
@@ -115,6 +115,9 @@ impl Resize {
         cluster.lead_until(S1, ALL, "send s3 its snapshot", &|cluster| {
             cluster.world.packets.iter().any(is_far_enough)
         })?;
+
+        // In lab 4A, let the leader note how far s3 has come. The new transfer starts behind that.
+        cluster.fire(S1, Timer::CatchUp)?;
 
         // The reply of s3 stays in flight meanwhile.
         cluster.commit(S1, PAIR, COMMANDS)?;
