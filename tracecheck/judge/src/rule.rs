@@ -238,6 +238,9 @@ impl Failure {
     }
 
     /// Adds a witness record. The record that completes the violation comes last.
+    ///
+    /// The note is shown under the record's event. A note about the record's state must name the
+    /// server, because the event may be a message with another term or commit index.
     pub(crate) fn shown_by(mut self, at: Stamp, note: impl Into<String>) -> Failure {
         self.witnesses.push(Witness { at, note: note.into() });
         self

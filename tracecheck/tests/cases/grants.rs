@@ -165,7 +165,7 @@ fn valid_refusals() -> Cases {
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a \
              live leader (s3), but it had not heard from a leader in term 3 since its election \
              timeout.",
-            &["s2#3 no message from a leader since then", "s2#5 the refusal"])
+            &["s2#3 no message from a leader of term 3 since then", "s2#5 the refusal"])
         .fail("the server is a voter", refused(Some(NotVoter), unchanged, no_change).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is \
              that it is not a voter, but it is one.",

@@ -188,15 +188,15 @@ fn apply_order_cases() -> Cases {
         .fail("the commit index decreases",
             Script::committed(&FOUR_ENTRIES).set(1, |state| state.commit_index = 3).timeout(1).end(),
             "s1 moved its commit index back from 4 to 3.",
-            &["s1#17 commit index 4", "s1#18 a lower commit index"])
+            &["s1#17 s1's commit index is 4", "s1#18 s1's commit index goes back to 3"])
         .fail("the last committed entry is never applied", add_heartbeats(&mut apply_entries(&[2, 3]), 30, 25).end(),
             "s1 has known for 30 heartbeats that entry 4 is committed, but has not applied it.",
-            &["s1#17 commit index 4", "s1#49 entry 4 has not been applied yet"])
+            &["s1#17 s1's commit index is 4", "s1#49 entry 4 has not been applied yet"])
         .pass("the last committed entry is applied late", add_heartbeats(&mut apply_entries(&[2, 3]), 29, 25).apply(1, 4, 14).end(), 3)
         .pass("applied after a burst of messages", add_heartbeats(&mut apply_entries(&[2, 3]), 30, 24).apply(1, 4, 14).end(), 3)
         .fail("an entry that one message appends and commits is never applied", appended_and_committed(),
             "s2 has known for 30 heartbeats that entry 2 is committed, but has not applied it.",
-            &["s2#9 commit index 2", "s2#40 entry 2 has not been applied yet"])
+            &["s2#9 s2's commit index is 2", "s2#40 entry 2 has not been applied yet"])
         .pass("in order, without the no-op", apply_entries(&[2, 3, 4]).end(), 3)
         .pass("past a configuration that a snapshot compacts in the same step", compacted_with(0).end(), 1)
         .fail("past an operation that a snapshot compacts in the same step", compacted_with(12).end(),

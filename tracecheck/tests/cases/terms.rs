@@ -17,17 +17,17 @@ fn term_cases() -> Cases {
             started().term(1, 5).term(2, 3).timeout(1).term(1, 4)
                 .record(1, Event::PreVoteRequest { server_id: s(1), term: 5 }).end(),
             "s1 went back from term 5 to term 4.",
-            &["s1#2 term 5", "s1#3 a lower term"])
+            &["s1#2 s1 is in term 5", "s1#3 s1 goes back to term 4"])
         .fail("a restart forgets the term", with_real_disks().term(1, 5).timeout(1).sync(1).restart(1, INITIAL_STATE).end(),
             "s1 restarted in term 0, even though it had stored term 5 on disk.",
-            &["s1#3 term 5", "s1.2#1 a lower term"])
+            &["s1#3 s1 has reached term 5", "s1.2#1 s1 goes back to term 0"])
         .fail("a restart forgets the term, with assumed durability",
             started().term(1, 5).timeout(1).restart(1, INITIAL_STATE).end(),
             "s1 restarted in term 0, even though it had already reached term 5.",
-            &["s1#2 term 5", "s1.2#1 a lower term"])
+            &["s1#2 s1 has reached term 5", "s1.2#1 s1 goes back to term 0"])
         .fail("the disk returns to an older term", with_real_disks().term(1, 5).sync(1).term(1, 4).sync(1).end(),
             "s1 wrote term 4 to its disk, which already had term 5.",
-            &["s1#2 term 5", "s1#3 a lower term"])
+            &["s1#2 s1 has reached term 5", "s1#3 s1 goes back to term 4"])
         .fail("a second candidacy in the same term", started().campaign(1, 1).timeout(1).proposal(1, 1).end(),
             "s1 became a candidate in term 1, which was not a new term for it.",
             &["s1#3 had been a candidate in this or a later term", "s1#7 becomes a candidate"])
@@ -41,7 +41,14 @@ fn term_cases() -> Cases {
             &["s1#3 learned of this term from the message it was handling"])
         .fail("votes requested without a new term", started().heartbeat(2, 1, 1).timeout(1).request_votes(1, 1).end(),
             "s1 requested votes in term 1 without starting a new term for the election.",
-            &["s1#2 in term 1", "s1#4 requests votes"])
+            &["s1#2 s1 is already in term 1", "s1#4 requests votes"])
+        .fail("votes requested in a new term, in the old role", started().term(1, 1).timeout(1).request_votes(1, 1).end(),
+            "s1 requested votes in term 1, but was a follower, not a candidate.",
+            &["s1#3 requests votes"])
+        .fail("votes requested in a new term, without a Proposal",
+            started().vote(1, 1, 1).stands(1).timeout(1).request_votes(1, 1).end(),
+            "s1 requested votes in term 1 without a Proposal for that term.",
+            &["s1#3 requests votes"])
         .pass("a term that never reached the disk",
             with_real_disks().term(1, 1).stands(1).timeout(1).proposal(1, 1).restart(1, INITIAL_STATE).campaign(1, 1).end(), 8)
         .pass("a candidacy after pre-votes",

@@ -59,12 +59,12 @@ fn one_vote() -> Cases {
         .fail("a vote that was forgotten within its term",
             with_two_candidates().grant(1, 2, 4).set(2, |state| state.voted_for = None).timeout(2).end(),
             "s2 forgot that it had voted for s1 in term 4.",
-            &["s2#3 its vote", "s2#5 the same term without the vote"])
+            &["s2#3 its vote", "s2#5 s2 no longer has that vote"])
         .fail("a vote that was forgotten some steps earlier",
             with_two_candidates().grant(1, 2, 4).send(3, Kind::PreVoteReply, 2, 4)
                 .set(2, |state| state.voted_for = None).recv(2, 3).timeout(2).end(),
             "s2 forgot that it had voted for s1 in term 4.",
-            &["s2#3 its vote", "s2#5 the same term without the vote", "s2#6 "])
+            &["s2#3 its vote", "s2#5 s2 no longer has that vote", "s2#6 "])
         .fail("a vote that is not remembered",
             with_two_candidates().recv_vote(1, 2, 4).confirm(2, 1, 4).end(),
             "s2 voted for s1 in term 4, but did not set votedFor.", &["s2#3 the vote"])

@@ -2,7 +2,7 @@
 
 use super::Cases;
 use crate::script::{INITIAL_STATE, Script, s};
-use tracecheck::schema::{Kind, Role, State};
+use tracecheck::schema::{Event, Kind, Role, State};
 
 pub(super) fn cases() -> Vec<Cases> {
     vec![quorum_cases(), becomes_leader(), one_leader()]
@@ -53,10 +53,11 @@ fn quorum_cases() -> Cases {
             Script::started(3).campaign(1, 1).term(2, 1).send(2, Kind::VoteReply, 1, 1).leads(1).recv(1, 2).wins(1, 1).end(),
             "s1 declared itself the winner of term 1 with 1 of 3 votes (its own), but needed 2.",
             &["s1#4 vote 1 for itself", "s1#6 not a vote for term 1", "s1#7 declares itself the winner"])
-        .fail("a late pre-vote",
-            Script::started(3).campaign(1, 1).send(2, Kind::PreVoteReply, 1, 1).leads(1).recv(1, 2).wins(1, 1).end(),
+        .fail("a late pre-vote, followed by one of the recorder's own events",
+            Script::started(3).campaign(1, 1).send(2, Kind::PreVoteReply, 1, 1).leads(1).recv(1, 2)
+                .record(1, Event::Logged { name: "counted".to_owned(), fields: [].into(), span: None }).wins(1, 1).end(),
             "s1 declared itself the winner of term 1 with 1 of 3 votes (its own), but needed 2.",
-            &["s1#4 vote 1 for itself", "s1#6 a reply to a pre-vote, not a vote", "s1#7 declares itself the winner"])
+            &["s1#4 vote 1 for itself", "s1#6 a reply to a pre-vote, not a vote", "s1#8 declares itself the winner"])
         .fail("a vote that was lost in a crash before it was sent",
             Script::started(3).with_real_disks().campaign(1, 1).recv_vote(1, 2, 1).vote(2, 1, 1)
                 .confirm(2, 1, 1).restart(2, INITIAL_STATE).send(2, Kind::PreVoteRequest, 1, 1)

@@ -75,9 +75,11 @@ pub(crate) struct ServerView {
     pub(crate) timeout: Option<Stamp>,
     /// The reply to a vote request or AppendEntries that was recorded in the current step.
     pub(crate) answered: Option<Stamp>,
+    /// The last Recv.
+    pub(crate) last_recv: Option<Stamp>,
     /// The last record that may mark the arrival of a message: one with a cause, or one of the
     /// recorder's own events.
-    pub(crate) last_arrival: Option<Stamp>,
+    pub(super) last_arrival: Option<Stamp>,
     /// The last index that was delivered to the service, as an entry or in a snapshot.
     pub(crate) applied: Index,
     /// Whether a sync has completed since `state` was recorded.
@@ -111,6 +113,9 @@ impl ServerView {
         }
         if record.cause.is_some() || matches!(record.event, Event::Logged { .. }) {
             self.last_arrival = Some(at);
+        }
+        if matches!(record.event, Event::Recv { .. }) {
+            self.last_recv = Some(at);
         }
 
         match record.event {

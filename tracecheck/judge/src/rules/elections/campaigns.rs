@@ -105,9 +105,10 @@ impl ValidCampaigns {
             failure = failure.shown_by(pre_vote.at, note);
         }
         // The kit's replies need not carry the term that was requested.
-        if let Trigger::Message { term: other, cause: Some(reply), .. } = cx.step(server).trigger
+        if let Trigger::Message { term: other, .. } = cx.step(server).trigger
             && other != term
             && !cx.coverage.is_kit
+            && let Some(reply) = cx.server(server).and_then(|view| view.last_recv)
         {
             failure = failure.shown_by(reply, format!("the last reply, with term {other}"));
         }

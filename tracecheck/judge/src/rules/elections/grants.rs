@@ -295,10 +295,8 @@ impl RefusedVote<'_> {
              term {} {since}",
             self.voter_state.term
         ));
-        Some(
-            failure
-                .shown_by_all(view.timeout.map(|at| (at, "no message from a leader since then"))),
-        )
+        let note = format!("no message from a leader of term {} since then", self.voter_state.term);
+        Some(failure.shown_by_all(view.timeout.map(|at| (at, note))))
     }
 
     /// Checks that the server is a voter neither in its own configuration nor in the candidate's.

@@ -4,7 +4,7 @@ use crate::context::{Context, PerServer, Trigger};
 use crate::needs::Need::{Events, InPart};
 use crate::needs::{ARRIVALS, DISKS, STATES};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
-use crate::wording::message_name;
+use crate::wording::{message_name, role_name};
 use tracecheck_schema::{
     Action, Event, Kind, Record, RejectReason, Role, Server, Stamp, State, Term,
 };
@@ -78,8 +78,9 @@ impl Rule for MonotonicTerms {
                     format!("{server} went back from term {last} to term {}.", state.term),
                     format!("{server} should have stayed in term {last}."),
                 );
-                let failure = failure.shown_by(at, format!("term {last}"));
-                return tally.fail(failure.shown_by(record.at, "a lower term"));
+                let failure = failure.shown_by(at, format!("{server} is in term {last}"));
+                let note = format!("{server} goes back to term {}", state.term);
+                return tally.fail(failure.shown_by(record.at, note));
             }
             if terms.last.is_none_or(|last| last.term < state.term) {
                 terms.last = Some(SeenTerm { term: state.term, at: record.at });
@@ -126,7 +127,7 @@ impl ServerTerms {
                     "{server} restarted in term {term}, even though it had stored term {highest} \
                      on disk."
                 )
-            } else if is_start {
+            } else if !cx.real_disks {
                 format!(
                     "{server} restarted in term {term}, even though it had already reached term \
                      {highest}."
@@ -137,8 +138,9 @@ impl ServerTerms {
 
             let failure =
                 Failure::new(message, format!("{server} should have kept term {highest}."));
-            let failure = failure.shown_by(at, format!("term {highest}"));
-            return tally.fail(failure.shown_by(record.at, "a lower term"));
+            let failure = failure.shown_by(at, format!("{server} has reached term {highest}"));
+            let note = format!("{server} goes back to term {term}");
+            return tally.fail(failure.shown_by(record.at, note));
         }
 
         if self.persistent.is_none_or(|highest| highest.term < term) {
@@ -146,7 +148,7 @@ impl ServerTerms {
         }
     }
 
-    /// Checks that a server requesting votes has started a new term for this election.
+    /// Checks that a server requesting votes has become a candidate in a new term.
     fn check_proposed(
         &self,
         cx: &Context,
@@ -159,18 +161,28 @@ impl ServerTerms {
             return;
         }
 
-        let mut failure = Failure::new(
-            format!(
-                "{server} requested votes in term {term} without starting a new term for the \
-                 election."
-            ),
-            format!("{server} should have incremented its term and become a candidate first."),
-        );
-        if let Some(before) = cx.step(server).before
-            && before.state.term == term
+        let request = format!("{server} requested votes in term {term}");
+        let failure = if let Some(before) = cx.step(server).before
+            && before.state.term >= term
         {
-            failure = failure.shown_by(before.at, format!("in term {term}"));
-        }
+            Failure::new(
+                format!("{request} without starting a new term for the election."),
+                format!("{server} should have incremented its term and become a candidate first."),
+            )
+            .shown_by(before.at, format!("{server} is already in term {}", before.state.term))
+        } else if let Some(State { role, .. }) = record.state
+            && matches!(role, Role::Follower | Role::PreCandidate)
+        {
+            Failure::new(
+                format!("{request}, but was a {}, not a candidate.", role_name(role)),
+                format!("{server} should have become a candidate first."),
+            )
+        } else {
+            Failure::new(
+                format!("{request} without a Proposal for that term."),
+                format!("{server} should have recorded Proposal first."),
+            )
+        };
         let failure = failure.shown_by(record.at, "requests votes");
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Proposal", failure);
     }

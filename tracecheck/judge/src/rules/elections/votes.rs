@@ -262,8 +262,9 @@ fn forgotten_vote(cx: &Context, server: Server, vote: StateVote, at: Stamp) -> F
         .voted_for(vote.term, server)
         .find(|(to, at)| *to == vote.candidate && (vote.since..lost_at).contains(at))
         .map_or(vote.since, |(_, at)| at);
-    let failure =
-        failure.shown_by(voted_at, "its vote").shown_by(lost_at, "the same term without the vote");
+    let failure = failure
+        .shown_by(voted_at, "its vote")
+        .shown_by(lost_at, format!("{server} no longer has that vote"));
     if lost_at == at {
         return failure;
     }

@@ -132,7 +132,7 @@ fn reply_without_vote(cx: &Context, server: Server, term: Term) -> Option<(Stamp
         }
         _ => return None,
     };
-    Some((cx.server(server)?.last_arrival?, note))
+    Some((cx.server(server)?.last_recv?, note))
 }
 
 pub(crate) const E5: RuleInfo = RuleInfo {

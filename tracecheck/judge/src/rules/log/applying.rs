@@ -124,8 +124,9 @@ impl Progress {
                     format!("{server} moved its commit index back from {old} to {commit_index}."),
                     format!("{server} should have kept its commit index at {old}."),
                 );
-                let failure = failure.shown_by(at, format!("commit index {old}"));
-                tally.fail(failure.shown_by(record.at, "a lower commit index"));
+                let failure = failure.shown_by(at, format!("{server}'s commit index is {old}"));
+                let note = format!("{server}'s commit index goes back to {commit_index}");
+                tally.fail(failure.shown_by(record.at, note));
             }
             Some(previous) if previous.index == commit_index => {}
             _ => self.committed = Some(CommitIndex { index: commit_index, at: record.at }),
@@ -177,7 +178,7 @@ impl Progress {
                 "{server} should have applied all entries up to its commit index, {committed}."
             ),
         );
-        let failure = failure.shown_by(at, format!("commit index {committed}"));
+        let failure = failure.shown_by(at, format!("{server}'s commit index is {committed}"));
         let failure =
             failure.shown_by(record.at, format!("entry {index} has not been applied yet"));
         // Only the labs set a deadline.
