@@ -29,6 +29,11 @@ pub(crate) fn exceeds_limit(name: &'static str, value: u64, bound: u64) -> bool 
     value > bound
 }
 
+/// Formats a time limit for a report.
+pub(crate) fn format_ms(ms: u64) -> String {
+    if ms < 1_000 { format!("{ms} ms") } else { format!("{} s", ms / 1_000) }
+}
+
 impl Cluster {
     /// Returns each server's last record and state, as evidence for a report.
     pub(crate) fn last_records(&self, servers: &[Server]) -> Vec<Witness> {
@@ -62,12 +67,14 @@ impl Cluster {
         within_ms: u64,
     ) -> Result<(Server, Term), Expectation> {
         for _ in 0..within_ms / POLL_MS {
-            if let Some(agreed_leader) = self.agreed_leader(servers) {
-                return Ok(agreed_leader);
+            if self.agreed_leader(servers).is_some() {
+                break;
             }
             self.sleep_ms(POLL_MS).await;
         }
-        Err(self.explain_election(servers, self.no_leader_failure(servers, within_ms)))
+        self.agreed_leader(servers).ok_or_else(|| {
+            self.explain_election(servers, self.no_leader_failure(servers, within_ms))
+        })
     }
 
     fn no_leader_failure(&self, servers: &[Server], within_ms: u64) -> Expectation {
@@ -76,11 +83,7 @@ impl Cluster {
             Some((state.term, *server))
         };
         let terms = servers.iter().filter_map(|server| self.state(*server)).map(|state| state.term);
-        let wait_text = if within_ms < 1_000 {
-            format!("{within_ms} ms")
-        } else {
-            format!("{} s", within_ms / 1_000)
-        };
+        let wait_text = format_ms(within_ms);
         // If there are several leaders, the one with the highest term is the current one.
         let leader = servers.iter().filter_map(is_leader).max();
         let find_unreached_follower = |(term, leader): &(Term, Server)| {

@@ -42,13 +42,12 @@ where
 }
 
 /// Reports the bug instead of the stub if a server wins before any vote has been requested.
-/// Students write the function that makes a server the leader after the ones that count votes; it
-/// is recognized by its instructions.
+/// Students write `become_leader` after the functions that count votes.
 fn explain_early_win(run: Run) -> Run {
     let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending else { return run };
     let is_request =
         |record: &Record| matches!(record.event, Event::Send { kind: Kind::VoteRequest, .. });
-    if !stub.what.contains(": become leader")
+    if !stub.what.starts_with("lab2a: become_leader:")
         || run.header.voters.len() < 2
         || run.records.iter().any(is_request)
     {

@@ -516,14 +516,13 @@ fn timers(seed: u64) -> Run {
         let outlier = gaps.iter().find(|ms| !(295..=605).contains(*ms));
         let distinct_gaps: BTreeSet<u64> = gaps.iter().copied().collect();
         let problem = if gaps.len() < 15 && outlier.is_none() {
-            let frequency = if gaps.is_empty() {
-                "once".to_owned()
-            } else {
-                format!("{} times", gaps.len() + 1)
+            let frequency = match gaps.len() {
+                0 if !cluster.timed_out_within(isolated, 12_000) => "never fired".to_owned(),
+                0 => "fired only once".to_owned(),
+                count => format!("fired only {} times", count + 1),
             };
             Some(format!(
-                "{isolated} was disconnected for 12 s, but its election timer fired only \
-                 {frequency}."
+                "{isolated} was disconnected for 12 s, but its election timer {frequency}."
             ))
         } else if let Some(outlier) = outlier {
             Some(format!(

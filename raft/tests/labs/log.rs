@@ -1,5 +1,6 @@
 //! Log helpers for scenarios: proposing commands and waiting for their delivery.
 
+use crate::check::format_ms;
 use crate::cluster::Cluster;
 use monitors::raft::show;
 use raft::core::{Index, Role, Server, Term};
@@ -49,22 +50,57 @@ impl Cluster {
         via: &[Server],
         servers: &[Server],
     ) -> Result<(), Expectation> {
+        let is_delivered = || -> Result<bool, Expectation> {
+            let deliveries = self.deliveries.borrow();
+            deliveries.check()?;
+            Ok(deliveries.count(command, servers) == servers.len())
+        };
+
         let mut waited_ms = 0;
+        let mut first_accepted_ms = None;
         while waited_ms < AGREE_TIMEOUT_MS {
-            let proposed = match self.leader_among(via) {
-                Some(leader) => self.propose(leader, command).await.is_some(),
-                None => false,
-            };
-            let deadline_ms = waited_ms + if proposed { RETRY_INTERVAL_MS } else { POLL_MS };
+            let mut deadline_ms = waited_ms + POLL_MS;
+            if let Some(leader) = self.leader_among(via)
+                && self.propose(leader, command).await.is_some()
+            {
+                first_accepted_ms.get_or_insert(waited_ms);
+                deadline_ms = waited_ms + RETRY_INTERVAL_MS;
+            }
             while waited_ms < deadline_ms {
-                self.deliveries.borrow().check()?;
-                if self.deliveries.borrow().count(command, servers) == servers.len() {
+                if is_delivered()? {
                     return Ok(());
                 }
                 self.sleep_ms(POLL_MS).await;
                 waited_ms += POLL_MS;
             }
         }
+        if is_delivered()? {
+            return Ok(());
+        }
+
+        let failure = match first_accepted_ms {
+            Some(since_ms) => self.undelivered_failure(command, servers, waited_ms - since_ms),
+            None => self.unaccepted_failure(command, via),
+        };
+        Err(self.explain_election(via, failure))
+    }
+
+    fn unaccepted_failure(&self, command: &[u8], servers: &[Server]) -> Expectation {
+        let message =
+            format!("No leader accepted {} within {}.", show(command), format_ms(AGREE_TIMEOUT_MS));
+        let expected = match self.leader_among(servers) {
+            Some(leader) => format!("{leader} is the leader, so it should accept the proposal."),
+            None => format!("One of {} should have been elected.", list(servers)),
+        };
+        unmet("§5.3", message, expected, self.last_records(servers))
+    }
+
+    fn undelivered_failure(
+        &self,
+        command: &[u8],
+        servers: &[Server],
+        after_ms: u64,
+    ) -> Expectation {
         let is_missing_command =
             |server: &&Server| self.deliveries.borrow().count(command, &[**server]) == 0;
         let missing: Vec<Server> = servers.iter().filter(is_missing_command).copied().collect();
@@ -75,18 +111,13 @@ impl Cluster {
             );
             (expected, self.last_records(&missing))
         });
-        let failure = unmet(
-            "§5.3",
-            format!(
-                "{} s after {} was first proposed to the leader, it had not been delivered to {}.",
-                AGREE_TIMEOUT_MS / 1000,
-                show(command),
-                list(&missing)
-            ),
-            expected,
-            witnesses,
+        let message = format!(
+            "{} after {} was first proposed to the leader, it had not been delivered to {}.",
+            format_ms(after_ms),
+            show(command),
+            list(&missing)
         );
-        Err(self.explain_election(via, failure))
+        unmet("§5.3", message, expected, witnesses)
     }
 
     /// Like [`agree`](Cluster::agree) for `count` commands, one after another, whose names start
@@ -256,28 +287,26 @@ impl Cluster {
         servers: &[Server],
         within_ms: u64,
     ) -> Result<(), Expectation> {
-        let lengths = || -> Vec<usize> {
-            servers.iter().map(|server| self.deliveries.borrow().history(*server).len()).collect()
+        let find_lagging = || -> Result<Vec<Server>, Expectation> {
+            let deliveries = self.deliveries.borrow();
+            deliveries.check()?;
+            let lags =
+                |server: &Server| deliveries.history(*server).len() != deliveries.order().len();
+            Ok(servers.iter().copied().filter(lags).collect())
         };
         for _ in 0..within_ms / POLL_MS {
-            self.deliveries.borrow().check()?;
-            let lengths = lengths();
-            if lengths.iter().all(|length| *length == self.deliveries.borrow().order().len()) {
-                return Ok(());
+            if find_lagging()?.is_empty() {
+                break;
             }
             self.sleep_ms(POLL_MS).await;
         }
+        let lagging = find_lagging()?;
+        if lagging.is_empty() {
+            return Ok(());
+        }
+
         let max_count = self.deliveries.borrow().order().len();
-        let wait_text = match within_ms {
-            0..1_000 => format!("{within_ms} ms"),
-            _ => format!("{} s", within_ms / 1_000),
-        };
-        let lagging: Vec<Server> = servers
-            .iter()
-            .zip(lengths())
-            .filter(|(_, length)| *length < max_count)
-            .map(|(server, _)| *server)
-            .collect();
+        let wait_text = format_ms(within_ms);
         let (expected, witnesses) = self.next_step(&lagging, servers).unwrap_or_else(|| {
             let expected = "Followers that are reachable should receive all entries.";
             (expected.to_owned(), self.last_records(&lagging))

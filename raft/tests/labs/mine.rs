@@ -23,7 +23,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
 fn test(file: PathBuf) -> ExtraTest {
     let name = file.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let play_file = move || {
-        let text = fs::read_to_string(&file).with_context(|| file.display().to_string())?;
+        let text = tracecheck::text::read(&file).with_context(|| file.display().to_string())?;
         let run = play(&text).with_context(|| file.display().to_string())?;
         let Some(problem) = describe_problem(run) else { return Ok(()) };
         let (number, line) = failing_line(&text, &problem);

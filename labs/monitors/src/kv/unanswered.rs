@@ -12,6 +12,8 @@ const DESIGN_SOURCE: &str = "the course's design";
 #[derive(Default)]
 pub struct Unanswered {
     pending: SortedMap<Op, PendingOp>,
+    /// The operations that have returned. Copies of their requests may still arrive.
+    returned: SortedMap<Op, ()>,
 }
 
 /// An operation whose client is still waiting for a response.
@@ -45,6 +47,7 @@ impl Unanswered {
     pub fn observe(&mut self, record: &Record) {
         if let Event::Return { op, .. } = &record.event {
             self.pending.remove(op);
+            self.returned.insert(*op, ());
             return;
         }
         match record.server() {
@@ -68,7 +71,9 @@ impl Unanswered {
     /// Tracks which operations a server has received, answered, refused and executed.
     fn observe_server(&mut self, server: Server, record: &Record) {
         match &record.event {
-            Event::KvRecv { kind: KvKind::Request | KvKind::Forward, op, .. } => {
+            Event::KvRecv { kind: KvKind::Request | KvKind::Forward, op, .. }
+                if !self.returned.contains_key(op) =>
+            {
                 self.pending.get_or_default(*op).arrivals.push(Arrival { server, at: record.at });
             }
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, op, .. } => {

@@ -20,8 +20,11 @@ use crate::harness::simulate;
 use crate::setup::Setup;
 use anyhow::{Context, ensure};
 use labrpc::real::FileDisk;
-use labrpc::schema::{Event, Node, Record, write_header, write_record};
+use labrpc::schema::{
+    Event, KvKind, KvOutcome, Node, Op, Record, Stamp, write_header, write_record,
+};
 use labrpc::{decode, encode};
+use monitors::kv::Unanswered;
 use monitors::raft::Deliveries;
 use raft::core::{
     Change, Config, ConfigError, Durability, Effect, Entry, Hard, Log, MESSAGE_BYTES, Membership,
@@ -44,6 +47,9 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("a_crash_between_snapshot_and_compaction", a_crash_between_snapshot_and_compaction),
         ("repeated_writes_are_stored_once", repeated_writes_are_stored_once),
         ("refusals_and_leaders_are_reported", no_leader::refusals_and_leaders_are_reported),
+        ("a_wait_includes_its_deadline", no_leader::a_wait_includes_its_deadline),
+        ("an_early_win_is_not_a_stub", no_leader::an_early_win_is_not_a_stub),
+        ("a_returned_operation_is_not_pending", a_returned_operation_is_not_pending),
         ("messages_are_bounded", messages_are_bounded),
         ("the_disk_format_is_stable", the_disk_format_is_stable),
         ("simple_and_joint_quorums", simple_and_joint_quorums),
@@ -115,6 +121,36 @@ fn wrong_deliveries_are_detected() -> anyhow::Result<()> {
             actual == expected_message,
             "{deliveries:?} should be reported as {expected_message:?}, not as {actual:?}"
         );
+    }
+    Ok(())
+}
+
+/// A copy of a request can arrive, and be refused, after its client has returned.
+fn a_returned_operation_is_not_pending() -> anyhow::Result<()> {
+    let (client, server) = (Node::Client(1), Node::from(Server(1)));
+    let op = Op { client_id: 1, op_id: 1 };
+    let returned = (client, Event::Return { op, outcome: KvOutcome::Unknown {} });
+    let arrival = (server, Event::KvRecv { kind: KvKind::Request, from: client, op });
+    let refusal = (server, Event::PutResult { op, outcome: KvOutcome::Failed {} });
+    for (events, is_pending) in [
+        (vec![&arrival], true),
+        (vec![&returned, &arrival], false),
+        (vec![&returned, &arrival, &refusal, &arrival, &refusal], false),
+    ] {
+        let mut unanswered = Unanswered::default();
+        for (seq, (node, event)) in (1..).zip(events.into_iter().cloned()) {
+            let at = Stamp { node, inc: 1, seq };
+            unanswered.observe(&Record {
+                at,
+                t_ns: 0,
+                event,
+                state: None,
+                cause: None,
+                clock: None,
+            });
+        }
+        let failure = unanswered.missing_response(1_000);
+        ensure!(failure.is_some() == is_pending, "{failure:?}");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Tests of the kit: the report for servers that have no leader.
+//! Tests of the kit: waiting for a leader, and the report for servers that have none.
 
 use crate::harness::simulate;
 use crate::setup::Setup;
@@ -23,6 +23,37 @@ pub(super) fn refusals_and_leaders_are_reported() -> anyhow::Result<()> {
             ensure!(failure.sentence.contains(part), "`{part}` is missing: {}", failure.sentence);
         }
         ensure!(failure.witnesses.iter().any(|witness| witness.note == "refused"), "{failure:?}");
+        let is_unaccepted = failure.sentence.starts_with("No leader accepted \"x\" within 10 s.");
+        ensure!(is_unaccepted == is_waiting_for_command, "{failure:?}");
+    }
+    Ok(())
+}
+
+/// A condition that holds when the time is up has been met.
+pub(super) fn a_wait_includes_its_deadline() -> anyhow::Result<()> {
+    let run = simulate(0, Setup::new("kit_deadline", 3), async |cluster| {
+        let servers = cluster.all();
+        cluster.agree(b"x", &servers).await?;
+        cluster.await_convergence(&servers, 0).await?;
+        cluster.await_leader(&servers, 0).await.map(drop)
+    });
+    ensure!(matches!(run.ending, Ending::Completed), "{:?}", run.ending);
+    Ok(())
+}
+
+/// The stub of `become_leader` is recognized whatever its instructions say.
+pub(super) fn an_early_win_is_not_a_stub() -> anyhow::Result<()> {
+    for (stub, after_ms, is_early_win) in [
+        ("lab2a: become_leader: take office", 0, true),
+        ("lab2a: become_leader: take office", 1_000, false),
+        ("lab2a: count_votes: become leader", 0, false),
+    ] {
+        let run = simulate(0, Setup::elections("kit_early_win", 3), async move |cluster| {
+            cluster.sleep_ms(after_ms).await;
+            labrpc::NotImplemented::raise(stub, file!(), line!())
+        });
+        let is_explained = matches!(run.ending, Ending::Expectation(_));
+        ensure!(is_explained == is_early_win, "{stub}, after {after_ms} ms: {:?}", run.ending);
     }
     Ok(())
 }

@@ -85,7 +85,8 @@ fn elect_and_settle_work_with_a_disk() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// In the second script, a leader lacks a committed entry, so the judge stops the run.
+/// In the second script, a leader lacks a committed entry, so the judge stops the run. The last two
+/// are encoded as Windows tools write them.
 fn a_failing_script_names_its_line() -> anyhow::Result<()> {
     let copy = std::env::temp_dir().join(format!("raftlab-lines-{}", std::process::id()));
     let folder = copy.join("raft/tests/labs/mine");
@@ -97,13 +98,22 @@ fn a_failing_script_names_its_line() -> anyhow::Result<()> {
                   mode unsafe-no-joint\nelect s1 with s2\nsettle s1 s2 s3\n\
                   change s1 voters=s1,s2,s3,s4,s5\nsettle s1 s4 s5\nelect s2 with s3\nsettle\n";
     fs::write(folder.join("b.script"), attack)?;
+    let windows_text = format!("\u{feff}{start}deliver s2->s3\n");
+    let utf16: Vec<u8> = windows_text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(folder.join("c.script"), utf16)?;
+    fs::write(folder.join("d.script"), windows_text)?;
 
     let mut program = std::process::Command::new(std::env::current_exe()?);
     program.arg("mine_").env("CARGO_MANIFEST_DIR", copy.join("raft"));
     let output = program.env("RAFTLAB_TRACE_DIR", &copy).output()?;
     fs::remove_dir_all(copy)?;
     let output = String::from_utf8_lossy(&output.stdout);
-    for expected in ["a.script:5: deliver s1->s2\n", "b.script:10: elect s2 with s3\nRule L6 "] {
+    for expected in [
+        "a.script:5: deliver s1->s2\n",
+        "b.script:10: elect s2 with s3\nRule L6 ",
+        "c.script:5: deliver s2->s3\n",
+        "d.script:5: deliver s2->s3\n",
+    ] {
         ensure!(output.contains(expected), "{expected} is missing in {output}");
     }
     Ok(())

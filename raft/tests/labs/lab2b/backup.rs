@@ -7,7 +7,7 @@ use crate::harness::simulate;
 use crate::setup::Setup;
 use labrpc_sim::Link;
 use raft::core::Server;
-use scenario::{Expectation, Run, Scenario, ScenarioResult, unmet};
+use scenario::{Expectation, Run, Scenario, ScenarioResult, list, unmet};
 use std::collections::BTreeMap;
 
 const MAX_ELECTION_MS: u64 = 5_000;
@@ -263,7 +263,13 @@ async fn elect_with_one_follower(
         }
         cluster.sleep_ms(1).await;
     }
-    cluster.await_leader(servers, 1).await.map(|(leader, _)| (leader, leader))
+    let failure = unmet(
+        "§5.2",
+        format!("None of {} was elected within 5 s after they lost their leader.", list(servers)),
+        "The first of them to receive votes from a quorum should have become the leader.",
+        cluster.last_records(servers),
+    );
+    Err(cluster.explain_election(servers, failure))
 }
 
 /// Proposes 50 commands concurrently to the leader of these servers, and waits until they are
