@@ -174,8 +174,8 @@ fn was_elected(mode: UnsafeMode, run: &Run) -> bool {
 
 /// Parses a student's script. The error completes the sentence "The script cannot be played: …".
 fn parse_script(text: &str, mode: UnsafeMode) -> anyhow::Result<Script> {
-    // The text may start on the line after the opening quotation mark.
-    let text = text.strip_prefix('\n').unwrap_or(text);
+    // The quotation marks around the text may be on separate lines.
+    let text = text.strip_prefix('\n').unwrap_or(text).trim_end();
     let lines = text.lines().count();
     if lines > MAX_LINES || text.len() > MAX_BYTES {
         bail!(

@@ -63,7 +63,9 @@ fn a_harmless_script_does_not_pass() -> anyhow::Result<()> {
     // All servers have crashed, but no committed entry is lost.
     let all_down = "elect s1 with s2 s3\nsettle\nchange s1 voters=s1\ncrash s1\ncrash s2\ncrash \
                     s3\ncrash s4\ncrash s5";
-    for text in ["", "# nothing", "elect s1 with s2 s3\nsettle", all_down] {
+    // The lines with the quotation marks do not count towards the limit.
+    let longest = format!("\n{}    ", "    settle\n".repeat(100));
+    for text in ["", "# nothing", "elect s1 with s2 s3\nsettle", all_down, &longest] {
         let result = outcome(NoJoint, text);
         let is_explained = result.as_ref().is_err_and(|error| {
             error
