@@ -4,12 +4,13 @@
 use super::{MAX_ELECTION_MS, bad_timing, check_no_leader_among, membership_setup};
 use crate::cluster::Cluster;
 use crate::harness::simulate;
-use crate::members::{Answer, voters, voters_only};
+use crate::members::{voters, voters_only};
 use crate::setup::Setup;
-use labrpc_sim::Link;
+use labrpc_sim::{Link, Options};
 use raft::Raft;
 use raft::core::{ChangeError, Durability, Server};
 use scenario::{Run, Scenario, ScenarioResult, unmet};
+use std::time::Duration;
 
 /// Transfers leadership to a server, and checks that it becomes the leader.
 async fn transfer_leadership(cluster: &Cluster, servers: &[Server], to: Server) -> ScenarioResult {
@@ -99,20 +100,38 @@ fn new_leaders(seed: u64) -> Run {
 /// The whole transfer takes ten times as long.
 const PARTIAL_SNAPSHOT_MS: u64 = 700;
 
-/// Checks the outcome for a new server that was receiving data throughout.
-fn check_joined(cluster: &Cluster, leader: Server, answer: Answer) -> ScenarioResult {
-    match answer? {
-        Ok(()) => Ok(()),
-        Err(error) => Err(unmet(
-            "thesis §4.2.1",
-            format!(
-                "s4 was joining and steadily receiving chunks of a large snapshot, but {leader} \
-                 gave up on it and reported: {error}."
+/// Adds s4 after a failed attempt. This time, it receives data throughout.
+async fn join_again(cluster: &Cluster) -> ScenarioResult {
+    let start = cluster.sim.now();
+    // Stop just before the run's time limit, whose report would not name the cause.
+    let deadline = Options::default().limit - Duration::from_secs(1);
+    loop {
+        cluster.sleep_ms(50).await;
+        let (leader, _) = cluster.await_leader(&voters(1..=3), MAX_ELECTION_MS).await?;
+        let (message, expected) = match cluster.request_change(leader, voters_only(1..=4)).await? {
+            Ok(()) => return Ok(()),
+            // The previous change may not be complete yet.
+            Err(ChangeError::Busy) if cluster.sim.now() < deadline => continue,
+            Err(ChangeError::Busy) => (
+                format!(
+                    "{} s after the first request to add s4 had failed, {leader} still answered \
+                     `Busy` to the next one.",
+                    (cluster.sim.now() - start).as_secs()
+                ),
+                "It should accept a new change once the previous one has ended, even if that one \
+                 failed.",
             ),
-            "A leader should give up on a new server only if that server receives nothing or \
-             cannot keep up with the writes.",
-            cluster.last_records(&[leader, Server(4)]),
-        )),
+            Err(error) => (
+                format!(
+                    "s4 was joining and steadily receiving chunks of a large snapshot, but \
+                     {leader} gave up on it and reported: {error}."
+                ),
+                "A leader should give up on a new server only if that server receives nothing or \
+                 cannot keep up with the writes.",
+            ),
+        };
+        let witnesses = cluster.last_records(&[leader, Server(4)]);
+        return Err(unmet("thesis §4.2.1", message, expected, witnesses));
     }
 }
 
@@ -166,14 +185,7 @@ fn large_snapshot(seed: u64) -> Run {
             ));
         }
         cluster.start_server(Server(4));
-        let mut answer = Ok(Err(ChangeError::Busy));
-        // The previous change may not be complete yet.
-        while matches!(answer, Ok(Err(ChangeError::Busy))) {
-            cluster.sleep_ms(50).await;
-            let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
-            answer = cluster.request_change(leader, voters_only(1..=4)).await;
-        }
-        check_joined(&cluster, leader, answer)?;
+        join_again(&cluster).await?;
         cluster.agree(b"after", &cluster.all()).await
     })
 }

@@ -289,16 +289,15 @@ pub(super) const SLOW_NEW_SERVERS: Scenario = Scenario {
 fn slow_new_servers(seed: u64) -> Run {
     simulate(seed, membership_setup(SLOW_NEW_SERVERS.name, 3, 5), async |cluster| {
         let initial_voters = voters(1..=3);
-        let slow_servers = voters(4..=5);
-        for (local, slow_servers) in initial_voters
-            .iter()
-            .flat_map(|local| slow_servers.iter().map(move |slow_servers| (*local, *slow_servers)))
-        {
-            let slow_down = |link: &mut Link| {
-                (link.delay_ns, link.bytes_per_s) = (15_000_000..=25_000_000, Some(400_000))
-            };
-            cluster.sim.link(local.into(), slow_servers.into(), slow_down);
-            cluster.sim.link(slow_servers.into(), local.into(), slow_down);
+        let slow_down = |link: &mut Link| {
+            link.delay_ns = 15_000_000..=25_000_000;
+            link.bytes_per_s = Some(400_000);
+        };
+        for &voter in &initial_voters {
+            for new_server in voters(4..=5) {
+                cluster.sim.link(voter.into(), new_server.into(), slow_down);
+                cluster.sim.link(new_server.into(), voter.into(), slow_down);
+            }
         }
         // The first round is slow for the new servers, and later rounds are fast. This must hold
         // even for a leader that sends one entry at a time or ignores late replies.
