@@ -1,7 +1,7 @@
 //! The adversary's scenario for labs 2 and 4A: attacks alternate with calm periods, in which
 //! everything must work again.
 
-mod administrators;
+pub(crate) mod administrators;
 mod service;
 
 use crate::cluster::Cluster;
@@ -80,7 +80,7 @@ pub(crate) fn run(seed: u64, name: &'static str, part: Part) -> Run {
     })
 }
 
-fn target(cluster: &Cluster, part: Part) -> Target {
+pub(crate) fn target(cluster: &Cluster, part: Part) -> Target {
     let milestones = [
         (
             Part::Elections,
@@ -117,7 +117,7 @@ fn target(cluster: &Cluster, part: Part) -> Target {
 impl Game {
     async fn play(self) -> ScenarioResult {
         self.recover().await?;
-        // As many as make a part's tests take up to a fifth longer.
+        // Each count adds at most a fifth to the time that the part's tests take.
         let attacks = match self.part {
             Part::Elections => 6,
             Part::Replication | Part::Membership => 5,

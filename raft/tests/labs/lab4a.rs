@@ -1,6 +1,6 @@
 //! Lab 4A: membership changes and leadership transfer.
 
-mod bad_timing;
+pub(crate) mod bad_timing;
 mod joining;
 mod requests;
 mod transfers;
@@ -145,7 +145,7 @@ const UNUSUAL_REQUESTS: Scenario = Scenario {
     run: |_| raft_tables::unusual_requests(UNUSUAL_REQUESTS.name),
 };
 
-fn membership_setup(name: &'static str, voters: u8, servers: u8) -> Setup {
+pub(crate) fn membership_setup(name: &'static str, voters: u8, servers: u8) -> Setup {
     Setup { voters, membership_can_change: true, ..Setup::new(name, servers) }
 }
 

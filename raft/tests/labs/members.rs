@@ -10,7 +10,7 @@ use std::pin::pin;
 use std::task::Poll;
 
 /// The time in virtual milliseconds within which a change must be complete after any faults.
-const CHANGE_TIMEOUT_MS: u64 = 20_000;
+pub(crate) const CHANGE_TIMEOUT_MS: u64 = 20_000;
 /// The time in virtual milliseconds within which a server must respond. A new server might first
 /// need a large snapshot, sent in chunks of any size.
 const ANSWER_TIMEOUT_MS: u64 = 60_000;
@@ -233,7 +233,7 @@ impl Cluster {
         });
         let failure = unmet(
             "§6",
-            format!("5 s after the old leader was disconnected during a change, {actual}."),
+            format!("After 5 s without faults, {actual}."),
             "The next leader should have completed the change that its predecessor started.",
             self.last_records(&servers),
         );

@@ -3,8 +3,9 @@
 
 use crate::cluster::Cluster;
 use adversary::{Adversary, Dice, Task};
+use labrpc::schema::Event;
 use monitors::raft::Configurations;
-use raft::core::{ChangeError, Membership, Role, Server};
+use raft::core::{ChangeError, Membership, Role, Server, Term};
 use scenario::{ScenarioResult, list, unmet};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -14,46 +15,53 @@ struct Request {
     voters: Vec<Server>,
     /// The number of configurations that had been committed before it.
     committed_before: usize,
+    /// Whether it went to a server that did not know of the latest leader.
+    is_outdated: bool,
     /// Set if the answer says that the membership is unchanged.
     refusal: Option<(Server, ChangeError)>,
     task: Option<Task>,
 }
 
 #[derive(Clone)]
-pub(super) struct Administrators {
+pub(crate) struct Administrators {
     cluster: Cluster,
     adversary: Adversary,
     dice: Rc<Dice>,
     configurations: Rc<RefCell<Configurations>>,
+    /// The highest term that has had a leader.
+    latest_term: Rc<Cell<Term>>,
     requests: Rc<RefCell<Vec<Request>>>,
     /// The number of unanswered requests for a transfer.
     open_transfers: Rc<Cell<u32>>,
 }
 
 impl Administrators {
-    pub(super) fn new(
+    pub(crate) fn new(
         cluster: &Cluster,
         adversary: &Adversary,
-        rng: &Rc<Dice>,
+        dice: &Rc<Dice>,
         voters: Vec<Server>,
     ) -> Administrators {
-        let configurations = Rc::new(RefCell::new(Configurations::new(voters)));
-        let observer = configurations.clone();
-        adversary.monitor(Box::new(move |record| {
-            observer.borrow_mut().observe(record);
-            Ok(())
-        }));
-        let cluster = cluster.clone();
-        let adversary = adversary.clone();
-        let rng = rng.clone();
-        Administrators {
-            cluster,
-            adversary,
-            dice: rng,
-            configurations,
+        let administrators = Administrators {
+            cluster: cluster.clone(),
+            adversary: adversary.clone(),
+            dice: dice.clone(),
+            configurations: Rc::new(RefCell::new(Configurations::new(voters))),
+            latest_term: Rc::default(),
             requests: Rc::default(),
             open_transfers: Rc::default(),
-        }
+        };
+
+        let configurations = administrators.configurations.clone();
+        let latest_term = administrators.latest_term.clone();
+        adversary.monitor(Box::new(move |record| {
+            configurations.borrow_mut().observe(record);
+            if let Event::CoordElected { term, .. } = record.event {
+                latest_term.set(latest_term.get().max(term));
+            }
+            Ok(())
+        }));
+        administrators
     }
 
     pub(super) fn has_open_transfer(&self) -> bool {
@@ -69,7 +77,7 @@ impl Administrators {
         members
     }
 
-    /// Sends a server a random request. So many of 100 are for a transfer.
+    /// Sends a server a random request. `transfer_rate` is the percentage of transfers.
     pub(super) fn send_request(&self, server: Server, transfer_rate: u64) {
         if !self.dice.percent(transfer_rate) {
             self.change(server, self.draw_membership());
@@ -91,21 +99,21 @@ impl Administrators {
 
     /// Starts the servers of a configuration and notes the request for it. Returns the request's
     /// number.
-    fn prepare(&self, members: &Membership) -> usize {
+    fn prepare(&self, members: &Membership, is_outdated: bool) -> usize {
         for server in members.all() {
             self.adversary.recall(server);
         }
         let voters = members.voters().iter().copied().collect();
         let committed_before = self.configurations.borrow().committed.len();
         let mut requests = self.requests.borrow_mut();
-        requests.push(Request { voters, committed_before, refusal: None, task: None });
+        requests.push(Request { voters, committed_before, is_outdated, refusal: None, task: None });
         requests.len() - 1
     }
 
-    fn change(&self, server: Server, members: Membership) {
+    pub(crate) fn change(&self, server: Server, members: Membership) {
         let Some(raft) = self.cluster.raft(server) else { return };
         let this = self.clone();
-        let number = self.prepare(&members);
+        let number = self.prepare(&members, raft.state().term < self.latest_term.get());
         let request =
             format!("to make {} the voters", list(&self.requests.borrow()[number].voters));
         let task = async move {
@@ -124,7 +132,7 @@ impl Administrators {
     /// it has removed.
     fn complete(&self, server: Server, number: usize, members: &Membership) -> ScenarioResult {
         let (requests, configurations) = (self.requests.borrow(), self.configurations.borrow());
-        let Request { voters, committed_before: since, .. } = &requests[number];
+        let Request { voters, committed_before: since, is_outdated, .. } = &requests[number];
         let committed = &configurations.committed[since - 1..];
         if !committed.iter().any(|committed| !committed.is_joint && committed.voters == *voters) {
             let latest = configurations.latest();
@@ -153,7 +161,9 @@ impl Administrators {
         let is_current =
             committed.last().is_some_and(|last| !last.is_joint && last.voters == *voters);
         drop(configurations);
-        if is_only_request && is_current && self.dice.percent(70) {
+        // A deposed leader may confirm the configuration that it has, although its successor has
+        // added servers since.
+        if is_only_request && is_current && self.dice.percent(70) && !is_outdated {
             for server in self.cluster.others(&Vec::from_iter(members.all())) {
                 self.adversary.retire(server);
             }
@@ -198,7 +208,7 @@ impl Administrators {
 
     /// Waits until no change is in progress, and checks that each one was requested and not
     /// refused.
-    pub(super) async fn settle(&self) -> ScenarioResult {
+    pub(crate) async fn settle(&self) -> ScenarioResult {
         let cluster = &self.cluster;
         let is_quiet = || {
             let leader =
@@ -250,13 +260,13 @@ impl Administrators {
         Ok(())
     }
 
-    /// Checks that requests succeed when there are no faults, and fail if they need a server that
-    /// is down.
+    /// Checks that requests succeed when there are no faults, and are answered if they need a
+    /// server that is down.
     pub(super) async fn check_service(&self) -> ScenarioResult {
         let cluster = &self.cluster;
         for _ in 0..2 {
             let members = self.draw_membership();
-            self.prepare(&members);
+            self.prepare(&members, false);
             cluster.change(&cluster.all(), members.clone()).await?;
             cluster.await_members(&Vec::from_iter(members.all()), members.clone()).await?;
             self.check_transfer(&members, Some(self.dice.pick(&self.members()))).await?;

@@ -8,6 +8,7 @@ mod golden;
 mod harmless;
 mod idle;
 mod leaving;
+mod membership;
 mod no_leader;
 mod processes;
 mod recorders;
@@ -74,6 +75,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     let mut tests = golden::tests(&crate::scenarios());
     tests.extend(with_prefix("kit_", kit_tests));
     tests.extend(with_prefix("kit_", attacks::TESTS));
+    tests.extend(with_prefix("kit_", membership::TESTS));
     tests.extend(idle::tests());
     tests.extend(with_prefix("kit_", scripts::TESTS));
     tests.extend(with_prefix("kit_step_", step::TESTS));

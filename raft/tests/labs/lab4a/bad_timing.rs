@@ -3,7 +3,7 @@
 
 use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS};
 use crate::cluster::Cluster;
-use crate::members::{voters, voters_only};
+use crate::members::{CHANGE_TIMEOUT_MS, voters, voters_only};
 use labrpc_sim::Link;
 use raft::core::{Role, Server};
 use scenario::{ScenarioResult, unmet};
@@ -12,9 +12,6 @@ use std::cell::Cell;
 /// A delay, in virtual milliseconds, with which TimeoutNow arrives after the leader has abandoned
 /// its transfer, but usually before the successor's election timer fires.
 const LATE_DELAY_MS: u64 = 340;
-/// How long commands keep arriving while a server joins, in virtual milliseconds. A round takes a
-/// few round trips.
-const LOAD_MS: u64 = 4_000;
 
 /// Delays TimeoutNow until the leader has committed a command that the successor does not have. The
 /// judge checks that the successor is not elected without it.
@@ -143,7 +140,7 @@ pub(super) async fn only_one_joint_majority(cluster: &Cluster) -> ScenarioResult
 
 /// Adds a voter, and proposes a command whenever it has received the last one. Every design keeps
 /// up with this load, but the leader never sees the new server at the end of its log.
-pub(super) async fn always_one_entry_behind(
+pub(crate) async fn always_one_entry_behind(
     cluster: &Cluster,
     voters: &[Server],
     new_server: Server,
@@ -161,7 +158,7 @@ pub(super) async fn always_one_entry_behind(
     };
     let load = async {
         let last_index_of = |server| cluster.state(server).map(|state| state.last_index);
-        for ms in (0..LOAD_MS).take_while(|_| !answered.get()) {
+        for ms in (0..CHANGE_TIMEOUT_MS).take_while(|_| !answered.get()) {
             if last_index_of(new_server) >= last_index_of(leader) {
                 cluster.propose(leader, format!("load {ms}").as_bytes()).await;
             }
@@ -174,7 +171,7 @@ pub(super) async fn always_one_entry_behind(
         Ok(()) if in_time => return Ok(()),
         Ok(()) => format!(
             "it did not become a voter until the commands stopped after {} s",
-            LOAD_MS / 1_000
+            CHANGE_TIMEOUT_MS / 1_000
         ),
         Err(error) => format!("{leader} answered: {error}"),
     };
