@@ -10,6 +10,7 @@ mod evidence;
 mod harmless;
 mod idle;
 mod leaving;
+mod membership;
 mod no_leader;
 mod processes;
 mod recorders;
@@ -88,6 +89,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     let mut tests = Vec::new();
     tests.extend(with_prefix("kit_", kit_tests));
     tests.extend(with_prefix("kit_", attacks::TESTS));
+    tests.extend(with_prefix("kit_", membership::TESTS));
     tests.extend(idle::tests());
     tests.extend(with_prefix("kit_", scripts::TESTS));
     tests.extend(with_prefix("kit_step_", step::TESTS));
