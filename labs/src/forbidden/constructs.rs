@@ -7,7 +7,7 @@
 
 use super::Findings;
 use super::advice::Advice;
-use super::names::{is_path_separator, is_punct, name};
+use super::names::{is_path_separator, is_punct, name, unraw};
 use proc_macro2::{Delimiter, Group, Ident, Span, TokenStream, TokenTree};
 use std::collections::BTreeSet;
 
@@ -61,9 +61,9 @@ fn scan_tokens(tokens: &TokenStream, findings: &mut Findings, traits: &mut Trait
         let rest = &tokens[index + 1..];
         match token {
             TokenTree::Group(group) => {
-                let is_attribute = group.delimiter() == Delimiter::Bracket
-                    && (is_punct(before.last(), '#') || is_punct(before.last(), '!'));
-                if is_attribute {
+                // `#[…]` or `#![…]`, but not `vec![…]`.
+                let sign = before.iter().rev().find(|token| !is_punct(Some(token), '!'));
+                if group.delimiter() == Delimiter::Bracket && is_punct(sign, '#') {
                     check_attribute(group, findings);
                 }
                 scan_tokens(&group.stream(), findings, traits);
@@ -202,8 +202,12 @@ fn check_attribute(group: &Group, findings: &mut Findings) {
     let tokens: Vec<TokenTree> = group.stream().into_iter().collect();
     for (index, token) in tokens.iter().enumerate() {
         match token {
-            // Look inside `#[cfg_attr(…, no_mangle)]` and `#[unsafe(no_mangle)]`.
-            TokenTree::Group(inner) => check_attribute(inner, findings),
+            // Only `#[cfg_attr(…, no_mangle)]` and `#[unsafe(no_mangle)]` contain other attributes.
+            TokenTree::Ident(word) if ["cfg_attr", "unsafe"].contains(&unraw(word).as_str()) => {
+                if let Some(TokenTree::Group(inner)) = tokens.get(index + 1) {
+                    check_attribute(inner, findings);
+                }
+            }
             TokenTree::Ident(word)
                 if word == "path" && index == 0 && is_punct(tokens.get(1), '=') =>
             {

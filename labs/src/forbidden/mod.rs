@@ -24,8 +24,11 @@ pub(crate) use review::note;
 
 use advice::Code;
 use names::Names;
-use proc_macro2::{Span, TokenStream};
+use proc_macro2::{Span, TokenStream, TokenTree};
 use std::collections::BTreeMap;
+
+/// The maximum depth of brackets. The checks recurse, and must not overflow the grader's stack.
+const MAX_NESTING: usize = 256;
 
 /// A construct that server code must not contain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,15 +56,38 @@ pub fn find_forbidden(path: &str, text: &str) -> Vec<Finding> {
     if path.ends_with(".py") {
         return Vec::new();
     }
+
+    // The compiler skips a shebang line, in which a bracket or a quote could hide the other lines.
+    let shebang = text.trim_start_matches('\u{feff}').strip_prefix("#!");
+    if shebang.is_some_and(|rest| !rest.trim_start().starts_with('[')) {
+        let problem =
+            "a first line that starts with `#!` keeps this file from being checked".into();
+        return vec![Finding { line: 1, column: 1, problem, advice: "delete that line" }];
+    }
+
     let Ok(tokens) = text.parse::<TokenStream>() else { return Vec::new() };
+    let mut findings = Findings { code: Code::of(path), forbidden: BTreeMap::new() };
+    if let Some(span) = find_nested(tokens.clone(), MAX_NESTING) {
+        let problem = format!("brackets are nested more than {MAX_NESTING} levels deep");
+        findings.forbid(span, problem, "move the inner code into a function");
+        return findings.forbidden.into_values().collect();
+    }
+
     let tokens = test_code::strip(tokens);
     let names = Names::collect(path, &tokens);
-
-    let mut findings = Findings { code: Code::of(path), forbidden: BTreeMap::new() };
     constructs::scan(&tokens, &mut findings);
     names.scan(&tokens, &mut findings);
     macros::scan(&names, &tokens, &mut findings);
     findings.forbidden.into_values().collect()
+}
+
+/// Returns the first bracket that is inside `depth` others.
+fn find_nested(tokens: TokenStream, depth: usize) -> Option<Span> {
+    tokens.into_iter().find_map(|token| match token {
+        TokenTree::Group(group) if depth == 0 => Some(group.span()),
+        TokenTree::Group(group) => find_nested(group.stream(), depth - 1),
+        _ => None,
+    })
 }
 
 /// Findings by location, at most one per location.

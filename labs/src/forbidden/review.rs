@@ -2,6 +2,7 @@
 //! result.
 
 use super::find_forbidden;
+use crate::graded::source_text;
 use crate::layout::paragraph;
 use crate::student_files::StudentFiles;
 use std::path::Path;
@@ -12,7 +13,7 @@ pub fn held_for_review(root: &Path) -> Vec<String> {
     // Without the list, there is no way to tell which files belong to the student.
     let Ok(list) = StudentFiles::load(root) else { return Vec::new() };
     let findings_in = |path: &str| {
-        let text = std::fs::read_to_string(root.join(path)).unwrap_or_default();
+        let text = source_text::to_text(&std::fs::read(root.join(path)).unwrap_or_default());
         find_forbidden(path, &text)
             .into_iter()
             .map(|finding| format!("{path}:{finding}"))

@@ -104,6 +104,7 @@ fn every_kind_of_forbidden_construct_is_found() {
         ("unsafe fn f() {}", "`unsafe`"),
         ("#[unsafe(no_mangle)] fn write() {}", "no_mangle"),
         ("#[cfg_attr(all(), export_name = \"write\")] fn f() {}", "export_name"),
+        ("#![cfg_attr(unix, allow(unused), no_std)]", "no_std"),
         ("extern crate std as s;", "`extern`"),
         ("static SEEN: AtomicU64 = AtomicU64::new(0);", "`static`"),
         ("static mut SEEN: u64 = 0;", "`static`"),
@@ -221,7 +222,42 @@ fn all_code_in_graded_builds_is_checked() {
 
 #[test]
 fn unusual_legitimate_code_is_accepted() {
-    assert_accepted("fn f() { Box::leak(Box::new(1)); }");
+    for text in [
+        "fn f() { Box::leak(Box::new(1)); }",
+        "fn f(used: u8) -> Vec<u8> { vec![used] }",
+        "fn f(link: u8) -> bool { ![link, 1].contains(&2) }",
+        "#[tracing::instrument(skip(link), fields(path = 1))] fn f(link: u8) {}",
+        "#![allow(unused)] fn f() {}",
+    ] {
+        assert_accepted(text);
+    }
+}
+
+#[test]
+fn code_that_compiles_but_cannot_be_checked_is_held() {
+    // The compiler skips such a first line, whatever it contains.
+    assert_forbidden("#!/bin/x (\nuse std::fs;", "`#!`");
+    assert_forbidden("\u{feff}#! /*\nuse std::fs; // */", "`#!`");
+}
+
+#[test]
+fn deep_nesting_does_not_overflow_the_stack() {
+    for (open, close) in [("(", ")"), ("{", "}")] {
+        assert_forbidden(&(open.repeat(20_000) + &close.repeat(20_000)), "nested");
+        assert_accepted(&(open.repeat(200) + &close.repeat(200)));
+    }
+}
+
+#[test]
+fn unfinished_code_causes_no_panic() {
+    let words = "use pub mod static impl dyn for as self super std fs a :: : ; , < > = & 'a * ! # \
+                 $ . () {} {*} {self} [cfg(test)] [serde(a=\"\")] macro_rules";
+    let words = Vec::from_iter(words.split(' '));
+    let mut random = labrpc_sim::Stream::new(0, "words");
+    for _ in 0..3000 {
+        let text = [(); 7].map(|()| words[random.draw(0..=words.len() as u64 - 1) as usize]);
+        findings(&text.join(" "));
+    }
 }
 
 #[test]
@@ -240,4 +276,10 @@ fn only_listed_student_files_are_checked() {
         messages[0].starts_with("raft/src/core/election.rs:3:10: `std::fs` accesses files"),
         "{messages:?}"
     );
+
+    // The grader also reads files in Latin-1 and UTF-16.
+    for bytes in [&b"unsafe // \xe9"[..], b"\xff\xfeu\0n\0s\0a\0f\0e\0"] {
+        std::fs::write(tree.path().join(CORE), bytes).expect("the file can be written");
+        assert_eq!(held_for_review(tree.path()).len(), 1, "{bytes:?}");
+    }
 }
