@@ -12,6 +12,7 @@ use crate::progress::{is_stub, locate, marked_functions};
 use crate::submit::starter_tree::{StarterTree, find_in_history};
 use crate::targets::Workspace;
 use anyhow::{Context, bail, ensure};
+use proc_macro2::TokenStream;
 use std::ops::Range;
 use std::path::Path;
 use std::process::ExitCode;
@@ -111,14 +112,22 @@ fn replace_functions(current: &str, stubs: &str, part: &str) -> anyhow::Result<S
                  it, format the file, and try again"
             );
         };
-        let mut lines: Vec<&str> = text.lines().collect();
-        lines.splice(current_range, stub_lines[stub_range].iter().copied());
+
+        // Give the stub the function's indentation. In Python, that decides which class it is in.
+        let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+        let indent = indent_of(&lines[current_range.start]).to_owned();
+        let stub_indent = indent_of(stub_lines[stub_range.start]);
+        let stub = stub_lines[stub_range].iter().map(|line| match line.strip_prefix(stub_indent) {
+            Some(rest) => format!("{indent}{rest}"),
+            None => (*line).to_owned(),
+        });
+        lines.splice(current_range, stub);
         text = lines.join("\n") + "\n";
     }
     Ok(text)
 }
 
-/// Returns the indexes of a marked function's lines. It relies on indentation instead of a parser,
+/// Returns the indexes of a marked function's lines. It relies mostly on indentation,
 /// because code that a student gives up on often does not compile.
 fn lines_of(text: &str, part: &str, function: &str) -> Option<Range<usize>> {
     // Require the marker, because an unmarked function with this name may be another one.
@@ -130,25 +139,37 @@ fn lines_of(text: &str, part: &str, function: &str) -> Option<Range<usize>> {
 
     let start = location.line - 1;
     let lines: Vec<&str> = text.lines().map(str::trim_end).skip(start).collect();
-    let signature = lines[0].trim_start();
-    let indent = lines[0].strip_suffix(signature)?;
-    if signature.starts_with("def ") {
-        return Some(start..start + python_length(&lines, indent));
-    }
-
-    // A Rust function ends on its first line, or with a brace at its own indentation.
-    let closing = format!("{indent}}}");
-    let last = if signature.ends_with('}') {
-        0
+    let indent = indent_of(lines[0]);
+    let length = if lines[0].trim_start().starts_with("def ") {
+        python_length(&lines, indent)
     } else {
-        lines.iter().position(|line| *line == closing)?
+        rust_length(&lines, indent)?
     };
+    Some(start..start + length)
+}
 
-    // If the closing brace is missing or misplaced, that line belongs to another function.
-    if lines[..last].iter().skip(1).any(|line| is_outside_body(line, indent)) {
-        return None;
+fn indent_of(line: &str) -> &str {
+    &line[..line.len() - line.trim_start().len()]
+}
+
+/// Returns the number of lines of the Rust function that starts `lines`.
+fn rust_length(lines: &[&str], indent: &str) -> Option<usize> {
+    // It ends on its first line or with a brace at its own indentation, before the next function.
+    let closing = format!("{indent}}}");
+    let mut lengths = Vec::new();
+    for (index, line) in lines.iter().enumerate() {
+        if index > 0 && is_outside_body(line, indent) {
+            break;
+        }
+        if line.starts_with(&closing) || (index == 0 && line.ends_with('}')) {
+            lengths.push(index + 1);
+        }
     }
-    Some(start..start + last + 1)
+
+    // In unformatted code, an inner block can end there too, so prefer an end that balances.
+    let is_balanced = |length: &&usize| lines[..**length].join("\n").parse::<TokenStream>().is_ok();
+    let ends_with_brace = |length: &&usize| lines[**length - 1].ends_with('}');
+    lengths.iter().find(is_balanced).or(lengths.iter().find(ends_with_brace)).copied()
 }
 
 /// Returns whether a line cannot be in the body of a function with this indentation: it is indented

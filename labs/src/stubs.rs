@@ -67,7 +67,7 @@ fn declared_function(line: &str) -> Option<&str> {
     // The keyword must be a whole word, and not in a comment.
     let is_code = !before.contains("//")
         && !before.contains("# ")
-        && (before.is_empty() || before.ends_with(' '));
+        && (before.is_empty() || before.ends_with([' ', '\t']));
     let (name, rest) = after.split_at(length);
     let is_declaration = is_code && !name.is_empty() && rest.starts_with(['(', '<']);
     if is_declaration { Some(name) } else { None }

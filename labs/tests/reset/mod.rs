@@ -22,11 +22,15 @@ fn shared(first: &str, second: &str) -> String {
 }
 
 fn starter() -> TempDir {
+    starter_with(shared(STUB_1, STUB_3A))
+}
+
+fn starter_with(shared: String) -> TempDir {
     let texts = [
         ("Cargo.toml", "[workspace]\n".to_owned()),
         (labs::student_files::PATH, LIST.to_owned()),
         ("own.rs", function("lab1", "first", STUB_1)),
-        ("shared.rs", shared(STUB_1, STUB_3A)),
+        ("shared.rs", shared),
     ];
     let mut files: Files = texts.map(|(path, text)| (path.to_owned(), text.into())).into();
     let record = KitRecord::from_files(&files, Vec::new());
@@ -95,4 +99,34 @@ pub(crate) fn nothing_changes_unless_every_stub_can_be_restored() {
     std::fs::remove_dir_all(root.join(".git")).expect("it exists");
     reset(root, "lab1", 2, "git does not have them");
     assert_eq!([read(root, "own.rs"), read(root, "shared.rs")], ["work", &unclosed]);
+}
+
+pub(crate) fn a_misplaced_brace_does_not_end_a_function() {
+    let folder = starter();
+    let root = folder.path();
+    for work in [
+        shared("if a {\n    }\n        more()", "later_work()"),
+        shared("work()", "later_work()").replacen("    }\n", "    } // first\n", 1),
+    ] {
+        write(root, "shared.rs", &work);
+        reset(root, "lab1", 0, "Restored the stubs of lab1");
+        assert_eq!(read(root, "shared.rs"), shared(STUB_1, "later_work()"));
+    }
+}
+
+pub(crate) fn a_python_stub_stays_in_its_class() {
+    let class = |indent: &str, body: &str| {
+        format!(
+            "class Core:\n{indent}def helper(self):\n{indent}{indent}pass\n\
+             {indent}# region lab1: do it\n{indent}def first(self):\n{indent}    {body}\n"
+        )
+    };
+    let stub = "raise NotImplementedError(\"lab1: first: do it\")";
+    let folder = starter_with(class("    ", stub));
+    let root = folder.path();
+    for indent in ["  ", "\t"] {
+        write(root, "shared.rs", &class(indent, "work()"));
+        reset(root, "lab1", 0, "Restored the stubs of lab1");
+        assert_eq!(read(root, "shared.rs"), class(indent, stub));
+    }
 }
