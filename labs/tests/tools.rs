@@ -13,6 +13,8 @@ fn main() -> std::process::ExitCode {
         files::no_source_text_adds_a_file_that_it_does_not_name,
         reset::only_the_part_is_restored_and_the_work_is_kept,
         reset::nothing_changes_unless_every_stub_can_be_restored,
+        reset::a_misplaced_brace_does_not_end_a_function,
+        reset::a_python_stub_stays_in_its_class,
         submit::work_that_is_not_graded_is_named,
         submit::python_runs_with_only_the_packed_file,
         submit::the_kit_is_restored_from_git_or_not_at_all,
@@ -24,5 +26,9 @@ fn main() -> std::process::ExitCode {
         upgrade::the_kind_of_starter_changes_only_on_request,
         upgrade::missing_functions_are_reported,
         upgrade::a_student_gets_the_next_part_in_one_commit,
+        upgrade::line_endings_and_byte_order_marks_are_not_edits,
+        upgrade::a_students_own_repository_is_not_recorded_as_the_kit,
+        upgrade::a_failed_commit_is_undone,
+        upgrade::an_interrupted_upgrade_can_be_repeated,
     ])
 }

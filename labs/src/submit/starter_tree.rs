@@ -68,9 +68,12 @@ impl StarterTree {
 
         // Find the student's changes to the kit.
         let mut edited = Vec::new();
-        for (path, hash) in &record.files {
+        for path in record.files.keys() {
             let is_source = path == student_files::PATH || graded::is_kit_source(path);
-            if is_source && !student_paths.contains(path) && !has_hash(current.get(path), hash) {
+            if is_source
+                && !student_paths.contains(path)
+                && !record.matches(path, current.get(path))
+            {
                 edited.push(path.clone());
             }
         }
@@ -80,7 +83,7 @@ impl StarterTree {
 
     /// Returns whether a file differs from the one that was handed out.
     pub(super) fn is_changed(&self, path: &str) -> bool {
-        self.record.files.get(path).is_some_and(|hash| !has_hash(self.current.get(path), hash))
+        self.record.files.contains_key(path) && !self.record.matches(path, self.current.get(path))
     }
 
     /// Returns a file as it was handed out, or `None` if neither the tree nor git provides it.
@@ -128,15 +131,6 @@ impl StarterTree {
     }
 }
 
-/// Returns whether a file has this hash. Line endings do not count, because git and editors convert
-/// them.
-fn has_hash(bytes: Option<&Vec<u8>>, hash: &str) -> bool {
-    bytes.is_some_and(|bytes| {
-        kit_record::hash(bytes) == hash
-            || kit_record::hash(source_text::to_text(bytes).as_bytes()) == hash
-    })
-}
-
 /// Returns the version of a file that has the recorded hash, from the tree or else from git.
 fn find_original(
     root: &Path,
@@ -144,11 +138,13 @@ fn find_original(
     current: &Files,
     path: &str,
 ) -> anyhow::Result<Option<Vec<u8>>> {
-    let Some(hash) = record.files.get(path) else { return Ok(None) };
-    if has_hash(current.get(path), hash) {
+    if !record.files.contains_key(path) {
+        return Ok(None);
+    }
+    if record.matches(path, current.get(path)) {
         return Ok(current.get(path).cloned());
     }
-    find_in_history(root, path, |bytes| has_hash(Some(bytes), hash))
+    find_in_history(root, path, |bytes| record.matches(path, Some(bytes)))
 }
 
 /// Returns the oldest committed version of a file that `is_wanted` accepts.

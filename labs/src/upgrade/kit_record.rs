@@ -8,6 +8,7 @@
 //! checksums cargo maintains.
 
 use crate::files::Files;
+use crate::graded::source_text;
 use anyhow::{anyhow, bail};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -50,6 +51,13 @@ impl KitRecord {
             files.iter().filter(|(path, _)| *path != PATH && !path.starts_with(VENDOR_DIR));
         let files = recorded.map(|(path, bytes)| (path.clone(), hash(bytes))).collect();
         KitRecord { format: FORMAT_VERSION, solved, files }
+    }
+
+    /// Returns whether these are the recorded contents of a file. Line endings and a byte order
+    /// mark do not count, because git and editors change them.
+    pub(crate) fn matches(&self, path: &str, bytes: Option<&Vec<u8>>) -> bool {
+        let (Some(recorded), Some(bytes)) = (self.files.get(path), bytes) else { return false };
+        hash(bytes) == *recorded || hash(source_text::to_text(bytes).as_bytes()) == *recorded
     }
 
     /// Parses the record.

@@ -13,6 +13,7 @@ use crate::error::CliError;
 use crate::files::{self, Files};
 use crate::git::Git;
 use crate::requirements;
+use crate::student_files;
 use crate::targets::Workspace;
 use anyhow::{Context, anyhow, bail};
 use kind::Kind;
@@ -165,27 +166,34 @@ fn commit(root: &Path, git: &Git, current: &Files, plan: &Plan) -> Result<(), Cl
     let paths: Vec<&str> = plan.changes.keys().map(String::as_str).collect();
     let has_identity = git.run(&["var", "GIT_COMMITTER_IDENT"]).is_ok();
     let git = if has_identity { git.clone() } else { git.clone().as_kit() };
-    let Err(error) = try_commit(root, &git, plan, &paths) else { return Ok(()) };
 
-    // Restore the previous contents, both in the tree and in git's index.
-    let previous_files = plan.changes.keys().map(|path| (path, current.get(path)));
-    let rollback = write(root, previous_files).and_then(|()| stage(&git, &paths));
+    // Write the list and the record last. If the command is interrupted, they then still describe
+    // the old kit, and the next upgrade writes the remaining files.
+    let mut changes = Vec::from_iter(plan.changes.iter().map(|(path, text)| (path, text.as_ref())));
+    changes.sort_by_key(|(path, _)| (*path == kit_record::PATH, *path == student_files::PATH));
+    let staged = write(root, changes.into_iter()).and_then(|()| stage(&git, &paths));
+    let is_staged = staged.is_ok();
+    let Err(error) = staged.and_then(|()| commit_paths(&git, &paths)) else { return Ok(()) };
+
+    // Restore the previous contents in the tree, and in git's index if that has changed.
+    let mut rollback = write(root, plan.changes.keys().map(|path| (path, current.get(path))));
+    if is_staged {
+        rollback = rollback.and_then(|()| stage(&git, &paths));
+    }
     Err(CliError::failed(match rollback {
         Ok(()) => format!("nothing was changed: {error:#}"),
-        Err(undo_error) => {
-            format!(
-                "{error:#}. The changes could not be undone ({undo_error:#}): run `git restore .`"
-            )
-        }
+        // Do not suggest `git restore .`, which would discard the student's uncommitted work.
+        Err(undo_error) => format!(
+            "{error:#}. The changes could not be undone ({undo_error:#}). Fix the cause, and run \
+             this command again"
+        ),
     }))
 }
 
-/// Writes, stages and commits the changes at `paths`, and stops at the first error.
-fn try_commit(root: &Path, git: &Git, plan: &Plan, paths: &[&str]) -> anyhow::Result<()> {
-    write(root, plan.changes.iter().map(|(path, text)| (path, text.as_ref())))?;
-    stage(git, paths)?;
-    let commit = ["commit", "--quiet", "--no-gpg-sign", "-m", COMMIT_MESSAGE, "--only"];
-    let pathspec = ["--pathspec-from-file=-", "--pathspec-file-nul"];
+/// Commits only these paths. The commit is empty if the upgrade only restores deleted files.
+fn commit_paths(git: &Git, paths: &[&str]) -> anyhow::Result<()> {
+    let commit = ["commit", "--quiet", "--no-gpg-sign", "--allow-empty", "-m", COMMIT_MESSAGE];
+    let pathspec = ["--only", "--pathspec-from-file=-", "--pathspec-file-nul"];
     git.run_with_paths(&[&commit[..], &pathspec[..]].concat(), paths)?;
     Ok(())
 }

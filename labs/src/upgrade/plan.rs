@@ -119,10 +119,20 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
 
     // Decide on every file of the tree, the old kit and the new kit.
     let mut plan = Plan::default();
+    let mut record = upgrade.record.clone();
     let paths: BTreeSet<&String> =
         local.files.keys().chain(new.files.keys()).chain(local.record.files.keys()).collect();
     for path in paths.into_iter().filter(|path| *path != kit_record::PATH) {
         match upgrade.decide(path) {
+            // If `new` is the student's own repository, it has these edits too. Recording them as
+            // the original would let the next upgrade replace them, so use the hash that it states.
+            Decision::Keep if upgrade.is_edited(path) && path != LOCK_FILE => {
+                match new.record.files.get(path) {
+                    Some(hash) => record.files.insert(path.clone(), hash.clone()),
+                    None => record.files.remove(path),
+                };
+                continue;
+            }
             Decision::Keep => continue,
             Decision::KeepEdited => {
                 plan.kept_edits.push(path.clone());
@@ -134,9 +144,8 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
         }
         plan.changes.insert(path.clone(), new.files.get(path).cloned());
     }
-    if local.record != upgrade.record {
-        let text = upgrade.record.to_text();
-        plan.changes.insert(kit_record::PATH.to_owned(), Some(text.into_bytes()));
+    if local.record != record {
+        plan.changes.insert(kit_record::PATH.to_owned(), Some(record.to_text().into_bytes()));
     }
 
     // Add the notes for the student.
@@ -152,7 +161,7 @@ impl Upgrade<'_> {
     fn decide(&self, path: &str) -> Decision {
         let current = self.local.files.get(path);
         let incoming = self.new.files.get(path);
-        if current == incoming {
+        if current == incoming || self.record.matches(path, current) {
             return Decision::Keep;
         }
 
@@ -206,8 +215,8 @@ impl Upgrade<'_> {
 
     /// Returns whether the tree has this file, but not as it was handed out.
     fn is_edited(&self, path: &str) -> bool {
-        let Some(bytes) = self.local.files.get(path) else { return false };
-        self.local.record.files.get(path) != Some(&kit_record::hash(bytes))
+        let current = self.local.files.get(path);
+        current.is_some() && !self.local.record.matches(path, current)
     }
 
     fn is_in_dropped_lab(&self, path: &str) -> bool {

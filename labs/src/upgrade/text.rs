@@ -29,7 +29,8 @@ pub(super) fn describe_upgrade(
     for (paths, message) in [
         (
             &plan.adopted_solutions,
-            "These files now contain the released solution. To restore your own version:",
+            "These files now contain the released solution, and none of your work on any part. To \
+             restore your own version:",
         ),
         (
             &plan.replaced_files,

@@ -5,8 +5,9 @@ use labs::files::{self, Files};
 use labs::git::Git;
 use labs::upgrade::kit_record::{self, KitRecord};
 use labs::upgrade::plan::{Plan, Starter, plan};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use tempfile::TempDir;
 
 const LIST: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"a.rs\"]\n";
 const LIST_WITH_BOTH_PARTS: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"a.rs\"]\n\n[[part]]\nlab \
@@ -92,6 +93,27 @@ pub(crate) fn a_second_upgrade_changes_nothing() {
         second_plan.changes.is_empty() && second_plan.kept_edits == ["tests.rs"],
         "{second_plan:?}"
     );
+}
+
+pub(crate) fn line_endings_and_byte_order_marks_are_not_edits() {
+    let old = starter(LIST, &[], &[("a.rs", "1\n"), ("kit.rs", "1\n"), ("same.rs", "1\n")]);
+    let new = starter(LIST, &[], &[("a.rs", "2"), ("kit.rs", "2"), ("same.rs", "1\n")]);
+    for text in ["1\r\n", "\u{feff}1\n"] {
+        let local = with_edits(&old, &["a.rs", "kit.rs", "same.rs"].map(|path| (path, text)));
+        let upgrade_plan = plan(&local, &new, &[]).expect("no solution was requested");
+        assert_eq!(changes(&upgrade_plan), ["a.rs: 2", "kit.rs: 2"]);
+        assert_eq!((upgrade_plan.replaced_files, upgrade_plan.kept_edits), (vec![], vec![]));
+    }
+}
+
+/// Otherwise the next upgrade would replace the work with stubs, and delete the notes.
+pub(crate) fn a_students_own_repository_is_not_recorded_as_the_kit() {
+    let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1")]);
+    let pushed = with_edits(&old, &[("a.rs", "mine"), ("notes.md", "mine"), ("kit.rs", "mine")]);
+    for local in [pushed.clone(), with_edits(&pushed, &[("a.rs", "newer")])] {
+        let upgrade_plan = plan(&local, &pushed, &[]).expect("no solution was requested");
+        assert!(upgrade_plan.changes.is_empty(), "{:?}", upgrade_plan.changes.keys());
+    }
 }
 
 pub(crate) fn solutions_replace_files_only_on_request() {
@@ -236,4 +258,54 @@ pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
         stdout.starts_with("This tree is already up to date: nothing was changed."),
         "{stdout}"
     );
+}
+
+/// Creates a student's repository, and the starter `../new`, which has this text in `z.rs`.
+fn student_next_to_a_new_starter(new_text: &str) -> (TempDir, PathBuf, Git) {
+    testkit::program("git");
+    let parent = tempfile::tempdir().expect("a directory");
+    let student = parent.path().join("mine");
+    let kit = |text: &str| {
+        let texts = [("Cargo.toml", "[workspace]\n"), ("a.rs", "stub"), ("z.rs", text)];
+        starter(LIST, &[], &texts).files
+    };
+    files::write(&kit("1"), &student).expect("files");
+    files::write(&kit(new_text), &parent.path().join("new")).expect("files");
+    let git = Git::at(&student).as_kit();
+    for command in [&["init"][..], &["add", "--all"], &["commit", "-m", "start"]] {
+        git.run(command).expect("a repository");
+    }
+    (parent, student, git)
+}
+
+pub(crate) fn a_failed_commit_is_undone() {
+    let (_parent, student, git) = student_next_to_a_new_starter("2");
+
+    // Git cannot stage the changes, or cannot commit them.
+    write(&student, "a.rs", "mine");
+    for lock in [".git/index.lock", ".git/HEAD.lock"] {
+        write(&student, lock, "");
+        let (_, _, stderr) = labs(&student, &["upgrade", "../new"]);
+        assert!(stderr.starts_with("error: nothing was changed: "), "{stderr}");
+        std::fs::remove_file(student.join(lock)).expect("it exists");
+        assert_eq!(git.run(&["status", "--porcelain"]).expect("git runs"), " M a.rs");
+    }
+}
+
+pub(crate) fn an_interrupted_upgrade_can_be_repeated() {
+    let large = "2".repeat(100_000);
+    let (_parent, student, git) = student_next_to_a_new_starter(&large);
+
+    // The limit on the size of files kills the command while it writes the last one.
+    let mut shell = Command::new(testkit::program("sh"));
+    shell.args(["-c", "ulimit -c 0; ulimit -f 64; \"$0\" upgrade ../new"]);
+    shell.arg(testkit::built_program("labs")).current_dir(&student).output().expect("it starts");
+    git.run(&["commit", "--all", "--allow-empty", "-m", "my work"]).expect("a commit");
+    let (_, stdout, stderr) = labs(&student, &["upgrade", "../new"]);
+    assert!(read(&student, "z.rs") == large, "{stdout}{stderr}");
+
+    // Restoring a deleted stub leaves git nothing to commit.
+    std::fs::remove_file(student.join("a.rs")).expect("it exists");
+    let (code, _, stderr) = labs(&student, &["upgrade", "../new"]);
+    assert!(code == Some(0) && read(&student, "a.rs") == "stub", "{stderr}");
 }
