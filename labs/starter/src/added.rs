@@ -32,6 +32,8 @@ impl Assistants {
 
 /// The first page for students.
 const FIRST_CHAPTER: &str = "labs/book/src/start.md";
+/// The instructions for coding assistants.
+pub(crate) const AGENTS: &str = "AGENTS.md";
 /// The workflow that tests each push.
 pub(crate) const WORKFLOW: &str = ".github/workflows/labs.yml";
 
@@ -61,7 +63,7 @@ pub(crate) fn add(
         parts.iter().map(|part| list_files(part, solved.contains(&part.lab))).collect();
     let fill = |text: &str| text.replace("@FILES@", &lists.join("\n"));
     let agents = include_str!("added/AGENTS.md").replace("@ASKED@", assistants.text().trim_end());
-    for (path, text) in SETTINGS.into_iter().chain([("AGENTS.md", agents.as_str())]) {
+    for (path, text) in SETTINGS.into_iter().chain([(AGENTS, agents.as_str())]) {
         files.entry(path.to_owned()).or_insert_with(|| fill(text).into_bytes());
     }
     if !solved.is_empty() {

@@ -4,16 +4,19 @@
 //! Invariant: the same sources and options produce identical bytes, including the commit hash. A
 //! wheel also depends on the machine that builds it.
 
+use crate::added::AGENTS;
 use crate::cli::StarterArguments;
 use crate::course::{self, Course};
 use crate::{Contents, Handout, Style, generate, prebuilt, python, vendor, wheel};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::git::Git;
+use labs::kit_files;
 use labs::student_files::StudentFiles;
 use labs::targets::Workspace;
 use labs::upgrade::kit_record::{self, KitRecord};
 use raftlab_cargo::Layout;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -56,7 +59,7 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
         })?;
 
     // Warn about what the starter lacks.
-    if let Some(message) = labs::kit_files::describe_left_out(&workspace.root)? {
+    if let Some(message) = kit_files::describe_left_out(&workspace.root)? {
         println!("{message}\n");
     }
     for note in notes(&workspace.root, course.as_ref()) {
@@ -128,10 +131,15 @@ fn print_summary(arguments: &StarterArguments, file_count: usize) {
 /// Rejects a directory that is not empty.
 fn reject_nonempty(directory: &Path) -> Result<(), CliError> {
     let has_entries = std::fs::read_dir(directory).map(|mut entries| entries.next().is_some());
+    // Once its missing folder has been created, a path such as `new/..` leads to existing files.
+    let leaves_missing_folder =
+        directory.ancestors().any(|path| path.ends_with("..") && !path.exists());
     let message = match has_entries {
         Ok(false) => return Ok(()),
         Ok(true) => "is not empty and will not be overwritten".to_owned(),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == ErrorKind::NotFound && !leaves_missing_folder => {
+            return Ok(());
+        }
         Err(error) => format!("cannot be used: {error}"),
     };
     Err(CliError::usage(format!(
@@ -158,7 +166,7 @@ fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
     )))
 }
 
-/// Returns notes about the course file, and about files with rules that the starter does not show.
+/// Returns notes about the course file, and about files that the starter treats unexpectedly.
 pub fn notes(root: &Path, course: Option<&Course>) -> Vec<String> {
     let mut notes = course.map(|course| course.rubric.notes.clone()).unwrap_or_default();
 
@@ -186,6 +194,15 @@ pub fn notes(root: &Path, course: Option<&Course>) -> Vec<String> {
         } else if name == "course.toml" && !has_course_file {
             notes.push(format!("{} is not read. Move it to {}", path.display(), course::PATH));
         }
+    }
+
+    // Git may ignore the file, so ask the kit, but only if necessary: reading it is slow.
+    if root.join(AGENTS).exists() && kit_files::read(root).is_ok_and(|kit| kit.contains_key(AGENTS))
+    {
+        notes.push(format!(
+            "students get your own {AGENTS}, so --assistants has no effect. If the file is private, \
+             rename it and create the starter again"
+        ));
     }
     notes
 }

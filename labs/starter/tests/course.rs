@@ -128,6 +128,18 @@ fn errors_name_a_setting_in_the_wrong_place() {
 }
 
 #[test]
+fn a_value_with_two_meanings_is_rejected() {
+    for offset in ["UTC+200", "-130"] {
+        assert_rejected(&format!("deadline = '2026-10-01 23:59 {offset}'"), offset);
+    }
+    assert_rejected("[points]\nlab2a = 9\nLab2A = 3", "line 3: `Lab2A` repeats `lab2a`");
+    assert_rejected(
+        "[deadline]\n'Lab 1' = 2026-10-01T12:00:00Z\nlab1 = 2026-10-02T12:00:00Z",
+        "line 3: `lab1` repeats `Lab 1`",
+    );
+}
+
+#[test]
 fn the_last_day_is_a_number_of_days_or_a_date() {
     let last_day = |value: &str| course(&format!("{DEADLINE}last-day = {value}")).rubric.last_day;
     assert_eq!(last_day("'1 Day'"), Some(LastDay::After(1)));
@@ -220,6 +232,8 @@ fn a_file_that_is_not_a_secret_test_is_never_skipped() {
         ("vote.script", SCRIPT, "expected a part and a name"),
         ("lab9_vote.script", SCRIPT, "unknown part `lab9`"),
         ("lab2a_01_first_leader.script", SCRIPT, "already exists"),
+        ("lab2a_27_alone.script", SCRIPT, "former name of lab2a_27_single_server"),
+        ("lab2a_07_old.script", SCRIPT, "former name of lab2a_07_late_votes"),
         ("lab1_vote.script", SCRIPT, "Write a scenario for lab1"),
         ("lab1_vote.rs", "fn run() {}", "Start it with a `//!` line"),
     ] {
@@ -272,6 +286,9 @@ fn the_starter_names_the_rules_that_it_does_not_apply() {
         assert!(notes.len() == 1 && notes[0].contains(expected), "{notes:?}");
     }
     assert_eq!(publish::notes(tree_with(&[]).path(), None), [""; 0]);
+
+    let notes = publish::notes(workspace(&[("AGENTS.md", "Ours.")]).path(), None);
+    assert!(notes.len() == 1 && notes[0].contains("--assistants has no effect"), "{notes:?}");
 }
 
 #[test]

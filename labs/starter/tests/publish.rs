@@ -59,6 +59,9 @@ fn invalid_output_directories_are_rejected() {
     for (out, message) in [
         (".", "error: . is not empty and will not be overwritten; choose an empty or new"),
         ("file", "error: file cannot be used: "),
+        // These would lead to the course's own files once the missing folder is created.
+        ("target/new/../..", "error: target/new/../.. cannot be used: "),
+        ("target/a/b/../../../raft", "error: target/a/b/../../../raft cannot be used: "),
         (
             "new",
             "error: new is inside the course's own tree and would become part of it; choose a \

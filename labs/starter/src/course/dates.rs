@@ -205,7 +205,12 @@ fn offset(word: &str) -> Option<Offset> {
         None => digits.split_at_checked(2).unwrap_or((digits, "")),
     };
     let hours: u8 = hours.parse().ok()?;
-    let minutes: u8 = if minutes.is_empty() { 0 } else { minutes.parse().ok()? };
+    let minutes: u8 = match minutes.len() {
+        0 => 0,
+        2 => minutes.parse().ok()?,
+        // `+130` would otherwise be 13 hours.
+        _ => return None,
+    };
     if minutes >= 60 {
         return None;
     }

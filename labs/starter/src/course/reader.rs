@@ -220,16 +220,17 @@ impl<'a> Reader<'a> {
 
         // Read the labs first, so that a part's own deadline overwrites its lab's.
         let mut entries = entries(item, "deadline", "lab2b = 2026-10-01T23:59:00")?;
-        entries.sort_by_key(|(name, _)| parts.contains(&fuzzy_key(name)));
+        entries.sort_by_key(|(name, _)| parts.iter().any(|part| is_spelling_of(part, name)));
         let mut earlier_exceptions = self.parts_with_own_deadline.clone();
-        earlier_exceptions.retain(|part| entries.iter().all(|(name, _)| fuzzy_key(name) != *part));
+        earlier_exceptions
+            .retain(|part| entries.iter().all(|(name, _)| !is_spelling_of(part, name)));
         for (name, item) in entries {
             if !self.known.iter().any(|test| is_part_or_lab(&test.part, name)) {
                 return Err(unknown_name("part", name, &parts, item.span()));
             }
             let deadline = values::parse_deadline(item, &mut self.rubric)?;
             for part in parts_of(&self.graded_tests(name, item.span())?) {
-                if part == fuzzy_key(name) {
+                if is_spelling_of(&part, name) {
                     self.parts_with_own_deadline.insert(part.clone());
                 } else if earlier_exceptions.contains(&part) {
                     self.rubric.notes.push(format!(
@@ -282,9 +283,8 @@ impl<'a> Reader<'a> {
             let tests = self.graded_tests(name, item.span())?;
             let points = values::parse_points(item, name)?;
             if let Some(test) = tests.first() {
-                let is_test = !is_part_or_lab(&test.part, name);
-                let name = if is_test { test.name.clone() } else { fuzzy_key(name) };
-                self.points.insert(name, PointsEntry { points, span: item.span() });
+                let name = part_or_lab(&test.part, name).unwrap_or(&test.name);
+                self.points.insert(name.to_owned(), PointsEntry { points, span: item.span() });
             }
         }
         Ok(())
@@ -364,8 +364,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Returns the entries of a table. Rejects the names of settings and misplaced limits, which TOML
-/// puts into the last table when somebody appends them to the file.
+/// Returns the entries of a table. Rejects a repeated name, and the names of settings and misplaced
+/// limits, which TOML puts into the last table when somebody appends them to the file.
 fn entries<'a>(
     item: &'a Item,
     table: &str,
@@ -373,7 +373,12 @@ fn entries<'a>(
 ) -> ParseResult<Vec<(&'a str, &'a Item)>> {
     let expected = format!("expected a table: write `[{table}]` above lines such as `{example}`");
     let entries = item.as_table_like().ok_or_else(|| invalid_value(item, &expected))?;
+    let mut seen = BTreeMap::new();
     for (key, item) in entries.iter() {
+        if let Some(earlier) = seen.insert(fuzzy_key(key), key) {
+            let message = format!("`{key}` repeats `{earlier}`. Remove one of them");
+            return Err(invalid_value(item, &message));
+        }
         let place = if SETTINGS.contains(&key) || COURSE_SETTINGS.contains(&key) {
             "above the first table"
         } else if LIMITS.contains(&key) && table != "limits" {
@@ -434,5 +439,18 @@ fn is_named(test: &Listed, name: &str) -> bool {
 
 /// Whether a name such as `lab2` or `Lab 2B` stands for this part or for its lab.
 pub(super) fn is_part_or_lab(part: &str, name: &str) -> bool {
-    [part, lab(part)].contains(&fuzzy_key(name).as_str())
+    part_or_lab(part, name).is_some()
+}
+
+/// Returns this part or its lab, whichever the name stands for.
+fn part_or_lab<'a>(part: &'a str, name: &str) -> Option<&'a str> {
+    // The name of an added lab can have several words, such as `two_phase`.
+    let key = fuzzy_key(name);
+    let matches = |known: &&str| known.bytes().filter(u8::is_ascii_alphanumeric).eq(key.bytes());
+    [part, lab(part)].into_iter().find(matches)
+}
+
+/// Whether a name stands for this very part.
+fn is_spelling_of(part: &str, name: &str) -> bool {
+    part_or_lab(part, name) == Some(part)
 }

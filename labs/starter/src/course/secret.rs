@@ -74,6 +74,9 @@ fn read(
     // The part must exist, and support this kind of test.
     list.position(part)?;
     ensure!(!taken_names.iter().any(|taken| taken == name), "{name} already exists. Rename it");
+    // Rubrics and stored grades would take it for the renamed test.
+    let current = scenario::current_name(name);
+    ensure!(current == name, "{name} matches a former name of {current}. Rename it");
     ensure!(list.project_of(part).is_none(), "{part} is a project, which cannot have secret tests");
     let is_raft = list.needs_only_raft(part);
     ensure!(is_raft || !is_script, "scripts only test labs 2 and 4. Write a scenario for {part}");
