@@ -59,7 +59,8 @@ pub(crate) fn adapt(
             continue;
         }
         let text = String::from_utf8_lossy(bytes);
-        let mut text = select_passages(&text, course, &omitted).with_context(|| path.clone())?;
+        let mut text =
+            select_passages(&text, course, list, &omitted).with_context(|| path.clone())?;
         if path == README || path.starts_with(BOOK_DIR) {
             text = without_rows_about(&omitted, &text);
             if let Some(course) = course {
@@ -79,13 +80,21 @@ pub(crate) fn adapt(
 fn select_passages(
     text: &str,
     course: Option<&Course>,
+    list: &StudentFiles,
     omitted: &[&str],
 ) -> anyhow::Result<String> {
+    let is_part = |name: &str| is_part_name(name) || list.all().any(|part| part.lab == name);
     let is_present = |name: &str| match name {
-        "course" => course.is_some(),
-        "starter" => true,
-        "store" => course.is_none_or(|course| course.has_store),
-        part => !omitted.contains(&part),
+        "course" => Ok(course.is_some()),
+        "starter" => Ok(true),
+        "store" => Ok(course.is_none_or(|course| course.has_store)),
+        "python" | "prebuilt" => Ok(!omitted.contains(&name)),
+        part if is_part(part) => Ok(!omitted.contains(&part)),
+        // Guessing could reveal a passage such as `<!-- with staff -->`.
+        _ => bail!(
+            "unknown name `{name}` in a passage's marker; expected a part, course, prebuilt, python \
+             or store. To hide the passage from students, write `<!-- without starter -->`"
+        ),
     };
 
     let mut out = String::new();
@@ -99,7 +108,7 @@ fn select_passages(
         let has_own_lines = match Vec::from_iter(comment.split_whitespace())[..] {
             [keyword @ ("with" | "without"), name] => {
                 let has_own_lines = out.ends_with('\n') && after.starts_with('\n');
-                let applies = is_present(name) == (keyword == "with");
+                let applies = is_present(name)? == (keyword == "with");
                 open.push(Passage { start: out.len(), applies, has_own_lines });
                 has_own_lines
             }

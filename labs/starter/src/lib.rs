@@ -4,8 +4,8 @@
 //! it ([`check`]). This crate stays in the course's own tree: `cargo labs` starts it as a separate
 //! program, so students neither get nor build it.
 //!
-//! Invariant: files that the modules here do not mention are copied byte for byte, except that Rust
-//! and Markdown files get Unix line endings and no byte order mark.
+//! Invariant: files that the modules here do not mention are copied byte for byte, except that
+//! Rust, Python and Markdown files become UTF-8 with Unix line endings and no byte order mark.
 
 pub mod added;
 pub mod check;
@@ -226,6 +226,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
 
     // Select the files, and replace the solution with stubs in the requested style.
     let mut files = selection::select(&kit, has_store);
+    reject_unreadable_pages(&files)?;
     insert_stubs(&mut files, &kit, &list, &contents.solved, handout)?;
     let python_solution = files.remove(student_files::PYTHON_CORE).unwrap_or_default();
     match handout.style {
@@ -269,16 +270,25 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
 /// Reads the kit's files. Sources and pages lose what an editor on Windows may have added, because
 /// they are edited line by line.
 pub(crate) fn read_kit(root: &Path) -> anyhow::Result<Files> {
+    let is_plain = |text: &str| !text.starts_with('\u{feff}') && !text.contains('\r');
     let mut kit = labs::kit_files::read(root)?;
     for (path, bytes) in &mut kit {
-        if (path.ends_with(".rs") || path.ends_with(".md"))
-            && let Ok(text) = str::from_utf8(bytes)
-            && (text.starts_with('\u{feff}') || text.contains('\r'))
+        if [".rs", ".py", ".md"].iter().any(|extension| path.ends_with(extension))
+            && !str::from_utf8(bytes).is_ok_and(is_plain)
+            && let Ok(text) = tracecheck::text::decode(bytes)
         {
-            *bytes = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").into_bytes();
+            *bytes = text.replace("\r\n", "\n").into_bytes();
         }
     }
     Ok(kit)
+}
+
+/// Rejects a page in an unknown encoding, because editing it would destroy some of its characters.
+fn reject_unreadable_pages(files: &Files) -> anyhow::Result<()> {
+    for (path, bytes) in files.iter().filter(|(path, _)| path.ends_with(".md")) {
+        tracecheck::text::decode(bytes).map_err(|error| anyhow!("{path}, {error}"))?;
+    }
+    Ok(())
 }
 
 /// Replaces the solution with stubs, except in the `solved` parts.
@@ -350,7 +360,7 @@ pub fn regions_by_file(
         let text = String::from_utf8_lossy(bytes);
         match regions::find(&text) {
             Ok(regions) => {
-                problems.extend(invalid_blocks(path, &text, &regions));
+                problems.extend(invalid_blocks(path, &text, &regions, list));
                 problems.extend(unlisted_regions(path, &regions, list));
                 if !regions.is_empty() {
                     regions_by_path.insert(path.clone(), regions);
@@ -404,7 +414,7 @@ pub(crate) fn without_solution(text: &str, lab: &str) -> String {
 }
 
 /// Returns a message for each block of solution code that a starter would not withhold.
-fn invalid_blocks(path: &str, text: &str, regions: &[Region]) -> Vec<String> {
+fn invalid_blocks(path: &str, text: &str, regions: &[Region], list: &StudentFiles) -> Vec<String> {
     let mut problems = Vec::new();
     for (line, lab) in regions::solution_markers(text) {
         if !regions.iter().any(|region| region.lab == lab) {
@@ -418,27 +428,49 @@ fn invalid_blocks(path: &str, text: &str, regions: &[Region]) -> Vec<String> {
         }
     }
     if problems.is_empty() && !regions.is_empty() {
-        problems.extend(unused_marker(path, text, regions));
+        problems.extend(unused_marker(path, text, regions, list));
     }
     problems
 }
 
 /// Returns a message if a marker remains once all of a file's fields and blocks are withheld.
-fn unused_marker(path: &str, text: &str, regions: &[Region]) -> Option<String> {
+fn unused_marker(
+    path: &str,
+    text: &str,
+    regions: &[Region],
+    list: &StudentFiles,
+) -> Option<String> {
     let mut rest = text.to_owned();
     for lab in BTreeSet::from_iter(regions.iter().map(|region| &region.lab)) {
         rest = regions::split_solutions(&without_fields(&rest, lab), lab).ok()?.0;
     }
-    let marker = rest.lines().find(|line| match Vec::from_iter(line.split_whitespace())[..] {
-        ["//", "end", "of", "solution"] => true,
-        ["//", "fields" | "solution", lab, ..] => lab.contains(':'),
-        _ => false,
-    })?;
+    // The markers of regions stay, and have been checked.
+    let mut lines = rest.lines().map(str::trim).filter(|line| !line.starts_with("// region "));
+    let marker = lines.find(|line| resembles_marker(line, list))?;
     Some(format!(
-        "{path}: the marker `{}` withholds nothing. A block starts with `// solution PART: TASK`, \
-         and `// fields PART: TASK` belongs above a top-level struct with named fields",
-        marker.trim()
+        "{path}: the marker `{marker}` withholds nothing. Write `// region PART: TASK` above a \
+         function, `// solution PART: TASK` at the start of a block, or `// fields PART: TASK` \
+         above a top-level struct with named fields"
     ))
+}
+
+/// Whether a line is a marker, even a misspelled one such as `//Region lab2a: vote`.
+fn resembles_marker(line: &str, list: &StudentFiles) -> bool {
+    let Some(comment) = line.strip_prefix("//") else { return false };
+    if let ["fields" | "solution", lab, ..] = Vec::from_iter(comment.split_whitespace())[..]
+        && lab.contains(':')
+    {
+        return true;
+    }
+
+    // Any other spelling could be an ordinary comment, unless it names a part.
+    let comment = comment.to_lowercase();
+    let words = comment.split([' ', '\t', ':', '/', '!']).filter(|word| !word.is_empty());
+    match Vec::from_iter(words)[..] {
+        ["end", "of", "solution"] => true,
+        ["region" | "fields" | "solution", lab, ..] => list.all().any(|part| part.lab == lab),
+        _ => false,
+    }
 }
 
 /// Empties each top-level struct below a marker such as `// fields lab1: what to add`. Its fields

@@ -53,8 +53,7 @@ pub fn regions(source: &str) -> anyhow::Result<Vec<Region<'_>>> {
     let mut start = 0;
     for (number, line) in (1..).zip(source.split_inclusive('\n')) {
         // A misspelled marker must not pass for a comment, or students would get the solution.
-        let comment = line.trim_start().strip_prefix('#').unwrap_or_default();
-        if comment.trim_start().starts_with("region ") {
+        if resembles_marker(line) {
             regions.push(region_at(source, start).with_context(|| {
                 format!(
                     "{PYTHON_CORE}:{number}: invalid marker; expected `# region PART: TASK`, \
@@ -65,6 +64,14 @@ pub fn regions(source: &str) -> anyhow::Result<Vec<Region<'_>>> {
         start += line.len();
     }
     Ok(regions)
+}
+
+/// Whether a line is a marker, even a misspelled one such as `#Region: lab2a`.
+fn resembles_marker(line: &str) -> bool {
+    let Some(comment) = line.trim_start().strip_prefix('#') else { return false };
+    let comment = comment.trim_start_matches('#').trim_start();
+    comment.starts_with("region ")
+        || comment.to_lowercase().replace([' ', ':'], "").starts_with("regionlab")
 }
 
 /// Parses the marker at this offset, and the method below it.

@@ -4,6 +4,7 @@ use crate::standalone::text;
 use crate::starter::{course_root, workspace};
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
+use scenario::line::Listed;
 use starter::course::Course;
 use starter::{Handout, generate, python};
 
@@ -20,6 +21,10 @@ fn a_marker_that_would_withhold_nothing_is_an_error() {
     for code in [
         "// solution lab2b:add\nstruct Secret;\n// end of solution\n",
         "// solution lab2b\nstruct Secret;\n// end of solution\n",
+        "//region lab2b: add\nfn secret() {}\n",
+        "/// region lab2a: add\nfn secret() {}\n",
+        "// Region: lab2b: add\nfn secret() {}\n",
+        "// fields lab2b add\nstruct A {\n    secret: u8,\n}\n",
         "// fields lab2c: add\nstruct A {\n    secret: u8,\n}\n",
         "mod a {\n    // fields lab2b: add\n    struct A {\n        secret: u8,\n    }\n}\n",
         "// fields lab2b: add\nstruct A(Secret);\nfn provided() {\n    1;\n}\n",
@@ -31,11 +36,25 @@ fn a_marker_that_would_withhold_nothing_is_an_error() {
 
 #[test]
 fn a_misspelled_python_marker_is_an_error() {
-    for marker in ["    #region lab2a: task", "# region lab2a: task", "\t# region lab2a: task"] {
+    for marker in [
+        "    #region lab2a: task",
+        "# region lab2a: task",
+        "\t# region lab2a: task",
+        "    # Region lab2a: task",
+        "    ## region: lab2a: task",
+    ] {
         let source = format!("class Raft:\n{marker}\n    def f(self):\n        \"\"\"Do.\"\"\"\n");
         let error = python::regions(&source).expect_err(marker).to_string();
         assert!(error.contains("raft.py:2:"), "{error}");
     }
+}
+
+#[test]
+fn a_copy_of_the_python_solution_stays_private() -> anyhow::Result<()> {
+    for path in ["raft/src/python/raft_BACKUP_412.py", "raft/src/python/raft copy.py"] {
+        assert!(!starter(&[(path, "secret()\n")])?.contains_key(path), "{path}");
+    }
+    Ok(())
 }
 
 #[test]
@@ -53,13 +72,30 @@ fn a_comment_does_not_end_a_python_solution() {
 #[test]
 fn files_saved_on_windows_give_the_same_starter() -> anyhow::Result<()> {
     let code = format!("//! Log.\n\n{REGION}// fields lab2b: add\nstruct A {{\n    a: u8,\n}}\n");
-    for (path, unix) in [(LOG, &*code), (PAGE, "a\n<!-- without starter -->\nb\n<!-- end -->\nc\n")]
-    {
+    let page = "a\n<!-- without starter -->\nb\n<!-- end -->\nc\n";
+    for (path, unix) in [(LOG, &*code), (PAGE, page), ("raft/src/python/serve.py", "a\nb\n")] {
         let expected = text(&starter(&[(path, unix)])?, path);
         for windows in [unix.replace('\n', "\r\n"), format!("\u{feff}{unix}")] {
             assert_eq!(text(&starter(&[(path, &windows)])?, path), expected);
         }
     }
+    Ok(())
+}
+
+#[test]
+fn a_page_in_another_encoding_is_converted_or_rejected() -> anyhow::Result<()> {
+    let folder = workspace(&[]);
+    let starter_with = |page: &[u8]| {
+        std::fs::write(folder.path().join(PAGE), page)?;
+        generate(folder.path(), &Handout::default())
+    };
+    let page = "\u{feff}für<!-- without starter -->42<!-- end -->\r\n";
+    for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+        let bytes = Vec::from_iter(page.encode_utf16().flat_map(to_bytes));
+        assert_eq!(text(&starter_with(&bytes)?, PAGE), "für\n");
+    }
+    let error = starter_with(b"a\nf\xfcr").expect_err("it is Latin-1").to_string();
+    assert!(error.starts_with(&format!("{PAGE}, line 2 is not valid UTF-8")), "{error}");
     Ok(())
 }
 
@@ -73,7 +109,12 @@ fn a_passage_for_staff_is_hidden_however_its_markers_are_spaced() -> anyhow::Res
     ] {
         assert_eq!(text(&starter(&[(PAGE, page)])?, PAGE), expected);
     }
-    for page in ["<!-- witout starter -->42<!-- end -->", "<!-- without starter -->42"] {
+    for page in [
+        "<!-- witout starter -->42<!-- end -->",
+        "<!-- without starter -->42",
+        "<!-- with staff -->42<!-- end -->",
+        "<!-- with solution -->42<!-- end -->",
+    ] {
         assert!(starter(&[(PAGE, page)]).is_err(), "{page}");
     }
     Ok(())
@@ -103,6 +144,29 @@ fn with_added_lab(name: &str, listed: &str) -> anyhow::Result<Files> {
 #[test]
 fn an_added_lab_has_its_tests_in_either_of_cargos_layouts() -> anyhow::Result<()> {
     assert!(with_added_lab("gossip", "gossip")?.contains_key("labs/projects/gossip/tests/labs.rs"));
+    Ok(())
+}
+
+#[test]
+fn a_course_can_name_a_lab_of_several_words() -> anyhow::Result<()> {
+    let list = StudentFiles::parse("[[part]]\nlab = 'two_phase'\nfiles = []\n")?;
+    let test = Listed {
+        name: "two_phase_01_faults".to_owned(),
+        part: "two_phase".to_owned(),
+        sentence: String::new(),
+        source: String::new(),
+        points: 1,
+        rules: Vec::new(),
+        seeded: true,
+    };
+    for name in ["two_phase", "two-phase"] {
+        let text = format!(
+            "parts = ['{name}']\npoints.{name} = 30\ndeadline.{name} = 2026-10-01T23:59:00Z"
+        );
+        let rubric = Course::parse(&text, &list, vec![test.clone()])?.rubric;
+        assert_eq!(rubric.points_for(&test), 30.0);
+        assert!(rubric.deadlines.contains_key("two_phase"));
+    }
     Ok(())
 }
 
