@@ -227,7 +227,7 @@ impl Cluster {
         let failure = unmet(
             "the course's design, SystemReady",
             "Some servers had not joined or found a coordinator within 10 s.",
-            "All servers are running, and the network has no faults.",
+            "All servers are running and can reach each other.",
             self.witnesses(&self.all()),
         );
         Err(self.counts.ballots.borrow().explain(&self.all(), failure))

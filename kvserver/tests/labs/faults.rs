@@ -28,7 +28,7 @@ pub(crate) const ALL: &[Fault] =
 
 impl Cluster {
     /// Injects faults one after another, each for 300 to 1,300 virtual ms, and finally heals them
-    /// all.
+    /// all, even after zero rounds. Healing also ends the losses of the setup's links.
     pub(crate) async fn inject_faults(&self, faults: &[Fault], rounds: u32) {
         let mut rng = self.sim.stream("faults");
         for _ in 0..rounds {

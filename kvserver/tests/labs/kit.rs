@@ -5,10 +5,10 @@ use crate::client::connect;
 use crate::cluster::Cluster;
 use crate::harness::{simulate, simulate_single_server};
 use crate::history::{History, Progress};
-use crate::lab6;
 use crate::programs::Replicated;
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
+use crate::{lab3a, lab6};
 use kvclient::KvError;
 use kvclient::protocol::{
     KvCall, KvOutcome, KvRpcRequest, MAX_OPERATION_BYTES, Op, Refusal, Request,
@@ -27,6 +27,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("kit_repeated_refusals_are_reported".to_owned(), Box::new(repeated_refusals) as _),
         ("kit_refused_votes_are_reported".to_owned(), Box::new(lab6::kit::refused_votes) as _),
         ("kit_a_false_history_is_noticed".to_owned(), Box::new(false_histories) as _),
+        ("kit_messages_are_lost_while_clients_run".to_owned(), Box::new(lost_messages) as _),
         #[cfg(all(target_os = "linux", target_env = "gnu"))]
         ("kit_processes_give_the_same_traces".to_owned(), Box::new(same_traces_apart) as _),
     ]
@@ -53,6 +54,17 @@ fn same_traces_apart() -> anyhow::Result<()> {
     let (together, apart) = (together?, apart?);
     anyhow::ensure!(together.matches(r#""verdict":"pass""#).count() == 11, "{together}");
     anyhow::ensure!(together == apart, "{together}\n{apart}");
+    Ok(())
+}
+
+/// Healing a cluster makes its links reliable, which must not happen before the clients have run.
+fn lost_messages() -> anyhow::Result<()> {
+    for seed in 0..2 {
+        let run = (lab3a::LOST_MESSAGES.run)(seed);
+        let actions = run.records.iter().map(|record| record.event.action());
+        let mut actions = actions.skip_while(|action| *action != Action::Return);
+        anyhow::ensure!(actions.any(|action| action == Action::Lost), "none with seed {seed}");
+    }
     Ok(())
 }
 

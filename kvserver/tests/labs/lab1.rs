@@ -311,11 +311,15 @@ async fn one_lost_reply(world: &SingleServerWorld) -> ScenarioResult {
         world.sleep_ms(1_000).await;
         world.update_links(|link| *link = Link::reliable());
     };
-    let (result, ()) = join(client.put("a", "3"), heal).await;
+    let start = world.sim.now();
+    let put = async { (client.put("a", "3").await, (world.sim.now() - start).as_millis()) };
+    let ((result, elapsed_ms), ()) = join(put, heal).await;
     if result.is_err() {
         return Err(design_violation(
-            "The reply to a put was lost. The client gave up after 60 s, even though the network \
-             recovered after 1 s.",
+            format!(
+                "The reply to a put was lost, and the network recovered after 1 s. The client gave \
+                 up after {elapsed_ms} ms."
+            ),
             "It should have retried after 4 s: `patience.attempt` limits the wait for a single \
              reply, while `patience.operation` limits the whole operation.",
         ));

@@ -73,6 +73,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         extremes::LAB3A,
         level::LAB3A,
         outages::ANNOUNCEMENTS,
+        LOST_MESSAGES,
     ]
 }
 
@@ -152,8 +153,8 @@ const UNRELIABLE: Scenario = Scenario {
     name: "lab3a_03_unreliable",
     part: "lab3a",
     points: 2,
-    sentence: "Requests, forwarded requests and replies are lost or delayed. Every operation takes \
-               effect exactly once.",
+    sentence: "Five servers start on a lossy network, which recovers once they are ready. Every \
+               operation of five clients takes effect exactly once.",
     source: "the course's design",
     rules: &["K4", "K5", "K6", "K7"],
     seeded: true,
@@ -171,7 +172,7 @@ const ONE_KEY: Scenario = Scenario {
     name: "lab3a_04_one_key",
     part: "lab3a",
     points: 2,
-    sentence: "Five clients append to and read a single key on a lossy network.",
+    sentence: "Five clients append to and read a single key.",
     source: "the course's design",
     rules: &["K4", "K5", "K6"],
     seeded: true,
@@ -182,6 +183,30 @@ fn one_key(seed: u64) -> Run {
     let setup = Setup { link: Link::unreliable(), ..Setup::new(ONE_KEY.name, 3) };
     let mix = Mix { keys: 1, gets: 400, appends: 1_000, ..Mix::default() };
     simulate(seed, setup, async move |cluster| run_workload(&cluster, 5, mix, &[], 0, 2_500).await)
+}
+
+pub(crate) const LOST_MESSAGES: Scenario = Scenario {
+    name: "lab3a_46_lost_messages",
+    part: "lab3a",
+    points: 0,
+    sentence: "Requests, forwarded requests and replies are lost or delayed. Every operation takes \
+               effect exactly once.",
+    source: "§8",
+    rules: &["K4", "K5", "K6", "K7"],
+    seeded: true,
+    run: lost_messages,
+};
+
+fn lost_messages(seed: u64) -> Run {
+    simulate(seed, Setup::new(LOST_MESSAGES.name, 3), async |cluster| {
+        cluster.await_ready().await?;
+        cluster.sim.links(&Link::unreliable());
+        let mix = Mix { keys: 2, gets: 300, appends: 900, ..Mix::default() };
+        let workload = Workload::start(&cluster, 5, mix);
+        cluster.sleep_ms(3_000).await;
+        cluster.heal_all();
+        workload.finish(SETTLE_MS).await
+    })
 }
 
 /// Runs clients during the faults and for `calm_ms` afterwards; then all of them must finish. The
@@ -383,7 +408,10 @@ fn speed(seed: u64) -> Run {
             return Ok(());
         }
         Err(design_violation(
-            format!("A thousand operations took an average of {} ms each.", average_us / 1_000),
+            format!(
+                "A thousand operations took an average of {} ms each.",
+                average_us as f64 / 1e3
+            ),
             "They should take at most 33 ms. An operation may be waiting for a pause or a \
              heartbeat before it is forwarded or replicated.",
         ))

@@ -367,7 +367,7 @@ const UNRELIABLE: Scenario = Scenario {
     name: "lab3b_06_unreliable",
     part: "lab3b",
     points: 2,
-    sentence: "Servers take snapshots and crash on a lossy network.",
+    sentence: "Servers take snapshots and crash. At first, the network also loses messages.",
     source: "§7",
     rules: &["K5", "K6", "L10"],
     seeded: true,

@@ -141,12 +141,14 @@ impl Workload {
     /// Stops all clients. Each must finish its current operation within `within_ms`.
     pub(crate) async fn finish(&self, within_ms: u64) -> ScenarioResult {
         self.stop();
-        for _ in 0..within_ms / 10 {
-            if self.active_count.get() == 0 {
-                return Ok(());
-            }
+        let end = self.sim.now() + Duration::from_millis(within_ms);
+        while self.active_count.get() > 0 && self.sim.now() < end {
             self.sim.sleep(Duration::from_millis(10)).await;
         }
+        if self.active_count.get() == 0 {
+            return Ok(());
+        }
+
         let unanswered = self.unanswered.borrow();
         if let Some(failure) =
             unanswered.missing_response(within_ms).or_else(|| unanswered.ignored_response())

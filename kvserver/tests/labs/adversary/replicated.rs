@@ -23,8 +23,8 @@ use tracecheck::Witness;
 /// The size of the cluster for each seed.
 const CLUSTER_SIZES: [u8; 10] = [3, 5, 3, 3, 4, 3, 3, 5, 3, 3];
 const MAX_OPERATION_MS: u128 = 40;
-/// The reference needs three: the request, its forward, and nothing else from the service.
-const MAX_CALLS_PER_OPERATION: u64 = 10;
+/// The reference needs two: the request and its forward.
+const MAX_CALLS_PER_OPERATION: u64 = 5;
 
 struct Attack {
     cluster: Cluster,
@@ -158,7 +158,7 @@ impl Attack {
         self.adversary.wait_ms(500).await;
         let calls = count_calls() - before;
         client.stop();
-        if average_ms > MAX_OPERATION_MS || calls > MAX_CALLS_PER_OPERATION * OPERATIONS / 2 {
+        if average_ms > MAX_OPERATION_MS || calls > MAX_CALLS_PER_OPERATION * OPERATIONS {
             return Err(unmet(
                 DESIGN,
                 format!(

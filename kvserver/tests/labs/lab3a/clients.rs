@@ -59,7 +59,7 @@ fn no_flood(seed: u64) -> Run {
             return Err(design_violation(
                 format!(
                     "No server had a quorum for 10 s, and a client gave up on its put after \
-                     {elapsed_ms} ms, having been refused by {} of the 3 servers: {error}.",
+                     {elapsed_ms} ms, having marked {} of the 3 servers as unavailable: {error}.",
                     BTreeSet::from_iter(cluster.counts.unavailable.borrow().iter().copied()).len()
                 ),
                 "It should keep retrying until its 60 s timeout expires, because the servers \
@@ -210,7 +210,9 @@ fn busy(seed: u64) -> Run {
         for client in clients {
             client.stop();
         }
-        let Some(server) = cluster.counts.unavailable.borrow().first().copied() else {
+        // A client may also record a server that does not respond.
+        let unavailable = cluster.counts.unavailable.take();
+        let Some(server) = unavailable.into_iter().find(|server| *server != coordinator) else {
             return Ok(());
         };
         Err(unmet(
@@ -218,8 +220,8 @@ fn busy(seed: u64) -> Run {
             format!(
                 "{server} was overloaded with requests, and a client recorded it as unavailable."
             ),
-            "A server is unavailable only if it reports that there is no quorum. A busy server can \
-             be tried again.",
+            "A refusal makes a server unavailable only if its reason is `NoQuorum`. A busy server \
+             can be tried again.",
             cluster.witnesses(&[server]),
         ))
     })

@@ -2,6 +2,7 @@
 //! requests.
 
 use crate::check::{check_value, describe, design_violation, ok};
+use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
@@ -11,6 +12,8 @@ use kvclient::protocol::{KvCall, Refusal, Response};
 use kvserver::Limits;
 use raft::core::Server;
 use scenario::{Run, Scenario, ScenarioResult, unmet};
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 pub(super) const CLIENT_SWITCHES_SERVER: Scenario = Scenario {
@@ -35,33 +38,7 @@ fn unavailable(seed: u64) -> Run {
         ok("put a 1", client.put("a", "1").await)?;
         // Cut off the server that the client used last.
         let isolated_server = cluster.counts.last_target.get().unwrap_or(coordinator);
-        cluster.isolate(isolated_server);
-        let before = cluster.sim.now();
-        // A second client also finds the server unavailable, and stops before it is back. That
-        // client must not record anything afterwards.
-        let mut second_client = cluster.client(isolated_server);
-        let (result, second_result) = join(client.put("a", "2"), second_client.put("b", "1")).await;
-        let elapsed_ms = (cluster.sim.now() - before).as_millis();
-        ok("put a 2", result)?;
-        ok("put b 1", second_result)?;
-        second_client.stop();
-        let is_recorded = cluster.counts.unavailable.borrow().contains(&isolated_server);
-        if !is_recorded || elapsed_ms > 4_500 {
-            let omission =
-                if is_recorded { "" } else { ", and no client recorded it as unavailable" };
-            return Err(unmet(
-                "the course's design, ServerFail",
-                format!(
-                    "{isolated_server} was cut off from the other servers; its clients' puts took \
-                     {elapsed_ms} ms{omission}."
-                ),
-                format!(
-                    "{isolated_server} should report within 4 s that there is no quorum; the \
-                     client should then record Unavailable and use another server."
-                ),
-                cluster.witnesses(&[isolated_server]),
-            ));
-        }
+        check_switch(&cluster, &mut client, isolated_server).await?;
         check_value("get a", &ok("get a", client.get("a").await)?, "2")?;
         cluster.sleep_ms(1_000).await;
         if cluster.counts.available.borrow().contains(&isolated_server) {
@@ -102,6 +79,63 @@ fn unavailable(seed: u64) -> Run {
         client.stop();
         super::clients::check_long_and_repeated_outages(&cluster).await
     })
+}
+
+/// Cuts off a server, and checks that its clients record that and switch to another one in time.
+async fn check_switch(
+    cluster: &Cluster,
+    client: &mut Client,
+    isolated_server: Server,
+) -> ScenarioResult {
+    const MAX_PUTS: usize = 50;
+    let route = (client.host.recorder().node(), isolated_server.into());
+    let has_called = Rc::new(Cell::new(false));
+    let flag = has_called.clone();
+    cluster.sim.intercept(move |message| {
+        if (message.from, message.to) == route {
+            flag.set(true);
+        }
+        None
+    });
+    cluster.isolate(isolated_server);
+
+    // A second client also finds the server unavailable, and stops before it is back. That client
+    // must not record anything afterwards.
+    let before = cluster.sim.now();
+    let mut second_client = cluster.client(isolated_server);
+    let (result, second_result) = join(client.put("a", "2"), second_client.put("b", "1")).await;
+    let mut elapsed_ms = (cluster.sim.now() - before).as_millis();
+    ok("put a 2", result)?;
+    ok("put b 1", second_result)?;
+    second_client.stop();
+
+    // A client that spreads its operations over the servers may not have tried this one yet.
+    for _ in 0..MAX_PUTS {
+        if has_called.get() {
+            break;
+        }
+        let before = cluster.sim.now();
+        ok("put a 2", client.put("a", "2").await)?;
+        elapsed_ms = elapsed_ms.max((cluster.sim.now() - before).as_millis());
+    }
+
+    let is_recorded = cluster.counts.unavailable.borrow().contains(&isolated_server);
+    if is_recorded && elapsed_ms <= 4_500 {
+        return Ok(());
+    }
+    let omission = if is_recorded { "" } else { ", and no client recorded it as unavailable" };
+    Err(unmet(
+        "the course's design, ServerFail",
+        format!(
+            "{isolated_server} was cut off from the other servers; its clients' puts took \
+             {elapsed_ms} ms{omission}."
+        ),
+        format!(
+            "{isolated_server} should report within 4 s that there is no quorum; the client should \
+             then record Unavailable and use another server."
+        ),
+        cluster.witnesses(&[isolated_server]),
+    ))
 }
 
 fn put(key: &str, value: &str) -> KvCall {

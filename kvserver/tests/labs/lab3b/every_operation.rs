@@ -104,7 +104,7 @@ pub(super) async fn await_snapshots_with(
     Err(unmet(
         "§7",
         format!("{server} has no snapshot of entry {committed}, although 100 entries followed it."),
-        "It should have taken one, because each of them exceeds the limit on the log's size.",
+        "It should have taken one, because together they far exceed the limit on the log's size.",
         cluster.witnesses(&[*server]),
     ))
 }
