@@ -33,6 +33,15 @@ pub(crate) fn disguise_as_clone(folder: &Path) -> io::Result<()> {
     fs::write(origin, kept_lines.collect::<String>())
 }
 
+/// Removes the files and folders in a folder.
+pub(crate) fn empty(folder: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }?;
+    }
+    Ok(())
+}
+
 /// Removes a folder if it exists.
 pub(crate) fn remove(folder: &Path) -> io::Result<()> {
     match fs::remove_dir_all(folder) {
@@ -56,4 +65,16 @@ pub(crate) fn damage_snapshot(folder: &Path) -> io::Result<()> {
         *last ^= 0x5a;
     }
     fs::write(newest_snapshot, bytes)
+}
+
+#[test]
+fn a_lost_disk_also_loses_the_files_next_to_the_data_directory() -> io::Result<()> {
+    let disk = tempfile::tempdir()?;
+    fs::create_dir(disk.path().join("s4"))?;
+    for file in ["s4/members", "member-s4"] {
+        fs::write(disk.path().join(file), "")?;
+    }
+    empty(disk.path())?;
+    assert_eq!(fs::read_dir(disk.path())?.count(), 0);
+    Ok(())
 }

@@ -9,6 +9,7 @@ use crate::settle::{AppliedState, read};
 use crate::testbed::Testbed;
 use crate::ticker::{RECOVERY_TIMEOUT, RunError, Ticker};
 use anyhow::{Result, anyhow};
+use kv_cluster::protocol::NodeStatus;
 use kv_cluster::{Cluster, NodeClient, Options};
 use labrpc::context;
 use raftlab_types::{Role, Server as Id};
@@ -56,12 +57,8 @@ impl Disaster {
     ) -> Result<Result<String>, RunError> {
         let mut candidates = Vec::new();
         for slot in (0..testbed.servers.len()).filter(|slot| !testbed.servers[*slot].lost_data) {
-            let response = query_server(testbed, slot, async |node| {
-                let status = node.status(context()).await.map_err(|error| anyhow!("{error}"))?;
-                read(node).await.map(|state| (status, state))
-            });
             let name = testbed.servers[slot].name();
-            match response? {
+            match read_survivor(testbed, slot, ticker)? {
                 Err(error) => {
                     return Ok(Err(error.context(format!("cannot read the state of {name}"))));
                 }
@@ -278,6 +275,26 @@ fn wait_for_leader(
         }
     }
     Ok(None)
+}
+
+/// Reads a server's status and data. It may just have restarted, and then takes a moment to listen,
+/// and a few seconds to answer stale reads without a leader.
+fn read_survivor(
+    testbed: &Testbed,
+    slot: usize,
+    ticker: &mut Ticker<'_>,
+) -> Result<Result<(NodeStatus, AppliedState)>, RunError> {
+    let start = Instant::now();
+    loop {
+        let response = query_server(testbed, slot, async |node| {
+            let status = node.status(context()).await.map_err(|error| anyhow!("{error}"))?;
+            read(node).await.map(|state| (status, state))
+        })?;
+        if response.is_ok() || start.elapsed() >= RECOVERY_TIMEOUT {
+            return Ok(response);
+        }
+        ticker.next()?;
+    }
 }
 
 /// Starts a server with the data that it had before its disk was lost. Returns what it did if it

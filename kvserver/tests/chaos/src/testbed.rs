@@ -6,7 +6,7 @@
 //! - A disk is lost only while every server is a voter, so the affected servers are a minority.
 
 use crate::clients::{ClusterStatus, lock};
-use crate::copies::{damage_snapshot, remove};
+use crate::copies::{damage_snapshot, empty, remove};
 use crate::disks::{DiskThrottle, SmallDisk};
 use crate::fault::{Kind, PlannedFault, ROLLING_STEP_MS, Target};
 use crate::loss::{Action, DiskLoss};
@@ -18,7 +18,6 @@ use crate::servers::{
 };
 use raftlab_types::Server as Id;
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -443,10 +442,7 @@ impl Testbed {
         server.kill()?;
         server.lost_data = true;
         // On a small disk, this folder is the mount point, so delete only its contents.
-        for entry in fs::read_dir(server.disk(&self.settings))? {
-            fs::remove_dir_all(entry?.path())?;
-        }
-        Ok(())
+        empty(&server.disk(&self.settings))
     }
 
     /// Replaces these servers with new ones, as described in the operators' manual. `swap_member`

@@ -70,6 +70,13 @@ pub(crate) fn kills_partitions_and_pauses_lose_no_data() {
     run(3, Duration::from_secs(12), &[Kind::Kill, Kind::Cut, Kind::Pause]);
 }
 
+/// These seeds restart or stop the only server that keeps its disk, just before the recovery.
+pub(crate) fn a_survivor_that_has_just_started_is_recovered() {
+    for seed in [6, 7] {
+        run(seed, Duration::from_secs(5), &[Kind::LostMajority]);
+    }
+}
+
 /// Performs the shortest run that has this fault.
 pub(crate) fn assert_survives(kind: Kind) {
     let mut durations = (4..20).map(Duration::from_secs);
