@@ -5,10 +5,10 @@ use crate::client::connect;
 use crate::cluster::Cluster;
 use crate::harness::{simulate, simulate_single_server};
 use crate::history::{History, Progress};
-use crate::lab6;
 use crate::programs::Replicated;
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
+use crate::{lab5, lab6};
 use kvclient::KvError;
 use kvclient::protocol::{
     KvCall, KvOutcome, KvRpcRequest, MAX_OPERATION_BYTES, Op, Refusal, Request,
@@ -26,6 +26,14 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("kit_the_service_reaches_the_read_index".to_owned(), Box::new(read_index) as _),
         ("kit_repeated_refusals_are_reported".to_owned(), Box::new(repeated_refusals) as _),
         ("kit_refused_votes_are_reported".to_owned(), Box::new(lab6::kit::refused_votes) as _),
+        ("kit_printing_is_not_copying".to_owned(), Box::new(lab5::kit::printing) as _),
+        ("kit_failed_swaps_are_reported".to_owned(), Box::new(lab6::kit::failed_swaps) as _),
+        ("kit_too_many_points_are_reported".to_owned(), Box::new(lab6::kit::too_many_points) as _),
+        (
+            "kit_scripts_repeat_sent_commands".to_owned(),
+            Box::new(lab6::kit::repeated_commands) as _,
+        ),
+        ("kit_scripts_with_random_lines".to_owned(), Box::new(lab6::kit::random_lines) as _),
         ("kit_a_false_history_is_noticed".to_owned(), Box::new(false_histories) as _),
         #[cfg(all(target_os = "linux", target_env = "gnu"))]
         ("kit_processes_give_the_same_traces".to_owned(), Box::new(same_traces_apart) as _),

@@ -7,8 +7,11 @@ mod gaps;
 mod processes;
 mod servers;
 
+pub(crate) mod kit;
+
 pub(crate) use processes::with_process_tests;
 
+use crate::programs::recovery::MEASURE;
 use crate::setup::Setup;
 use disk::{Disk, random_commands, segment_mut};
 use labrpc_sim::Stream;
@@ -76,7 +79,7 @@ fn intact_log(seed: u64) -> Run {
             disk.recover(&image).check_crash_recovery(&image, "The log is intact")?;
             log.release(log.last() / 2).expect("an in-memory disk does not fail");
         }
-        cost::check_linear_cost(&disk)
+        cost::check_linear_cost(&disk, &MEASURE)
     })
 }
 
@@ -309,7 +312,7 @@ fn batches_after_gap(seed: u64) -> Run {
     run_disk_scenario(BATCHES_AFTER_GAP.name, seed, move |disk| {
         let mut rng = disk.sim.stream("log");
         for round in 0..40 {
-            let mut log = new_log(seed + 1_000 * round, false);
+            let mut log = new_log(seed.wrapping_add(1_000 * round), false);
             // Every batch is the same length as the first batch after a restart, so leftovers sit
             // exactly where recovery looks for the next batch.
             let mut write = |log: &mut SimulatedLog, count: u64| {

@@ -47,7 +47,9 @@ pub struct Observer {
     pub begun: SortedMap<Node, Vec<Layout>>,
     /// The number of the latest configuration that has been stored.
     latest_config: u64,
-    /// The number of each controller's swaps that failed.
+    /// The numbers of the current and the next configuration that each node last read or stored.
+    known_layouts: SortedMap<Node, (u64, Option<u64>)>,
+    /// The number of each controller's swaps that have failed since it learned of that layout.
     pub failed_swaps: SortedMap<Node, u32>,
     /// The shard and the receiver of each controller's last command, unless it has written the
     /// layout since.
@@ -63,17 +65,8 @@ fn group_of(node: Node) -> Option<GroupId> {
 
 impl Observer {
     pub fn observe(&mut self, record: &Record) {
-        // Pass the record to its group's ballots. A crash is recorded by the simulation, but
-        // belongs to the server that crashed.
+        self.observe_ballots(record);
         let node = record.at.node;
-        let subject = match record.event {
-            Event::Crash { server_id } => server_id.into(),
-            _ => node,
-        };
-        if let Some(group) = group_of(subject) {
-            self.ballots.get_or_default(group).observe(record);
-        }
-
         match &record.event {
             Event::ShardState { index, shard, holding } => {
                 self.record_status(node, *index, *shard, holding.status)
@@ -112,6 +105,8 @@ impl Observer {
                     self.begun.get_or_default(*by).push(Layout::clone(layout));
                 }
                 self.latest_config = number;
+                let next = layout.next.as_ref().map(|next| next.number);
+                self.record_known_layout(*by, layout.current.number, next);
                 self.configs.insert(layout.current.number, layout.current.groups.clone());
             }
             Event::ShardSend { to, shard, .. } => {
@@ -124,7 +119,8 @@ impl Observer {
                     attempts.refusals += 1;
                 }
             }
-            Event::LayoutRead { .. } => {
+            Event::LayoutRead { current, next } => {
+                self.record_known_layout(node, *current, *next);
                 if let Some(attempts) = self.clients.get_mut(&node) {
                     attempts.layout_reads += 1;
                 }
@@ -138,6 +134,26 @@ impl Observer {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Passes a record to its group's ballots. A crash is recorded by the simulation, but belongs
+    /// to the server that crashed.
+    fn observe_ballots(&mut self, record: &Record) {
+        let subject = match record.event {
+            Event::Crash { server_id } => server_id.into(),
+            _ => record.at.node,
+        };
+        if let Some(group) = group_of(subject) {
+            self.ballots.get_or_default(group).observe(record);
+        }
+    }
+
+    /// Records the layout that a node has read or stored. Losing a race for an earlier one is no
+    /// mistake, so those swaps are forgotten.
+    fn record_known_layout(&mut self, node: Node, current: u64, next: Option<u64>) {
+        if self.known_layouts.insert(node, (current, next)) != Some((current, next)) {
+            self.failed_swaps.remove(&node);
         }
     }
 
@@ -196,9 +212,11 @@ impl Observer {
 
     /// Explains why the change in progress is not complete.
     pub fn explain_change(&self, controller: Node, next: &ShardConfig) -> String {
+        let known_next = self.known_layouts.get(&controller).and_then(|(_, next)| *next);
+        let knows_change = known_next == Some(next.number);
         match (0..SHARDS).find(|shard| self.serving(*shard) != Some(next.owners[*shard])) {
             Some(shard) => self.whereabouts(shard, next.owners[shard]),
-            None if self.failed_swaps.contains_key(&controller) => {
+            None if knows_change && self.failed_swaps.contains_key(&controller) => {
                 "all shards have arrived, but its swap expects a layout other than the stored one, \
                  which has both configurations"
                     .to_owned()

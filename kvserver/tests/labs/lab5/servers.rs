@@ -67,6 +67,8 @@ impl Cluster {
         let target = raftlab_cargo::target_dir(workspace_root())
             .map_err(error_context("find the target directory"))?;
         let folder = target.join("tmp").join(format!("{name}-{}", std::process::id()));
+        // A failed test keeps its directory, and process IDs repeat, especially in containers.
+        let _ = fs::remove_dir_all(&folder);
         fs::create_dir_all(&folder).map_err(error_context("create a directory"))?;
         let free = free_addresses(2 * SERVERS).map_err(error_context("find free ports"))?;
         let (http, nodes) = free.split_at(SERVERS);

@@ -16,13 +16,15 @@ use super::world::{G1, G2, G3, Setup, World, simulate};
 use crate::check::DESIGN;
 use crate::check::design_violation;
 use crate::rows::has_passed;
-use kvclient::shards::{Change, SHARDS};
-use scenario::{Ending, Run, Scenario, ScenarioResult};
+use kvclient::shards::{Change, GroupId, SHARDS};
+use scenario::{Ending, Expectation, Run, Scenario, ScenarioResult};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
-/// Enough for nine steps per shard.
+/// The number of shards that have to move when a third group joins.
+const MOVING_SHARDS: usize = 3;
+/// Enough for nine steps for each of these shards.
 const MAX_POINTS: usize = 1_100;
 
 pub(super) const EVERY_CRASH_POINT: Scenario = Scenario {
@@ -34,19 +36,19 @@ pub(super) const EVERY_CRASH_POINT: Scenario = Scenario {
     source: DESIGN,
     rules: &["G1", "G2", "G3", "G4"],
     seeded: false,
-    run: explore,
+    run: |seed| explore(seed, &[G1, G2], MAX_POINTS),
 };
 
-/// Returns the first run that fails, or else the last one.
-fn explore(seed: u64) -> Run {
+/// Explores the change in which g3 joins these groups. Returns the first run that fails, or else
+/// the last one.
+pub(super) fn explore(seed: u64, groups: &[GroupId], max_points: usize) -> Run {
     let mut queue = VecDeque::from([Quota::new()]);
     let mut seen = BTreeSet::new();
     loop {
         let point = queue.pop_front().unwrap_or_default();
         let blocked: Rc<RefCell<Vec<Lane>>> = Rc::default();
         // Single servers keep the runs short. The other scenarios test replication.
-        let setup =
-            Setup { servers_per_group: 1, ..Setup::new(EVERY_CRASH_POINT.name, 3, &[G1, G2]) };
+        let setup = Setup { servers_per_group: 1, ..Setup::new(EVERY_CRASH_POINT.name, 3, groups) };
         let quota = point.clone();
         let blocked_lanes = blocked.clone();
         let run =
@@ -61,14 +63,29 @@ fn explore(seed: u64) -> Run {
         if !has_passed(&run) || queue.is_empty() {
             return run;
         }
-        if seen.len() > MAX_POINTS {
-            let message =
-                format!("The controller has more than {MAX_POINTS} points at which it can stop.");
-            let expected = "It should move a shard with at most nine different commands, so that \
-                            all can be checked.";
-            return Run { ending: Ending::Expectation(design_violation(message, expected)), ..run };
+        if seen.len() > max_points {
+            return Run { ending: Ending::Expectation(too_many_points(&seen, max_points)), ..run };
         }
     }
+}
+
+fn too_many_points(points: &BTreeSet<Quota>, max_points: usize) -> Expectation {
+    let is_moved = |shard: &_| points.iter().any(|point| point.contains_key(&Lane::Shard(*shard)));
+    let shard_count = (0..SHARDS).filter(is_moved).count();
+    let message = format!(
+        "The controller sends commands for {shard_count} shards, and has more than {max_points} \
+         points at which it can stop."
+    );
+    let expected = if shard_count > MOVING_SHARDS {
+        format!(
+            "It should send commands only for the {MOVING_SHARDS} shards that have to move, so \
+             that all points can be checked. Check that `lab6a_02_few_moves` passes."
+        )
+    } else {
+        "It should move a shard with at most nine different commands, so that all can be checked."
+            .to_owned()
+    };
+    design_violation(message, expected)
 }
 
 /// Runs the scenario for one point. Sets `blocked` to the lanes in which the controller would have

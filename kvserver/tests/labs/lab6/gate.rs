@@ -135,13 +135,26 @@ impl Gate {
     }
 }
 
-/// A connection that notes commands, and sends its messages through a gate.
+/// A connection to a group that notes the commands that are sent over it.
+pub(super) struct CommandWire {
+    pub(super) wire: Rc<dyn Wire>,
+    pub(super) group: GroupId,
+    pub(super) sent: SentCommands,
+}
+
+impl Wire for CommandWire {
+    fn call(&self, request: Packet<Vec<u8>>) -> Response {
+        self.sent.borrow_mut().insert((self.group, request.body.clone()));
+        self.wire.call(request)
+    }
+}
+
+/// A connection that sends its messages through a gate.
 pub(super) struct GatedWire {
     pub(super) wire: Rc<dyn Wire>,
     pub(super) group: GroupId,
     pub(super) service: &'static str,
-    pub(super) sent: SentCommands,
-    pub(super) gate: Option<Rc<Gate>>,
+    pub(super) gate: Rc<Gate>,
 }
 
 impl GatedWire {
@@ -162,10 +175,7 @@ impl GatedWire {
 impl Wire for GatedWire {
     fn call(&self, request: Packet<Vec<u8>>) -> Response {
         let message = (self.group, request.body.clone());
-        if self.service == GROUP_SERVICE {
-            self.sent.borrow_mut().insert(message.clone());
-        }
-        let Some(gate) = self.gate.clone() else { return self.wire.call(request) };
+        let gate = self.gate.clone();
         let position = self.lane(&request.body).map(|lane| gate.enqueue(lane, message));
         let (caller, response) = oneshot::channel();
         gate.send_or_hold(HeldCall { position, wire: self.wire.clone(), request, caller });

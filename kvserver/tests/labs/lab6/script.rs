@@ -21,7 +21,7 @@ const HELP: &str = "The steps are:
   crash g2, restart g2, snapshot g2     stop a group; start it; restart it from a snapshot
   repeat                                deliver every earlier command again";
 
-enum Step {
+pub(super) enum Step {
     Operation(KvCall),
     Start(Task),
     Send(Node, Lane),
@@ -33,7 +33,7 @@ enum Step {
     Repeat,
 }
 
-fn parse(line: &str) -> Option<Step> {
+pub(super) fn parse(line: &str) -> Option<Step> {
     let parse_group = |name: &str| {
         ["g1", "g2", "g3"]
             .iter()

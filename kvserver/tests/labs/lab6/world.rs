@@ -2,7 +2,7 @@
 //!
 //! The configuration server is s1. The servers of group g2 are s21, s22 and s23.
 
-use super::gate::{Gate, GatedWire, SentCommands};
+use super::gate::{CommandWire, Gate, GatedWire, SentCommands};
 use crate::check::design_violation;
 use crate::programs::shards::{
     Administrator, CLOSE, GroupSettings, OVERWRITE, START_ADMINISTRATOR, START_GROUP_SERVER,
@@ -205,17 +205,16 @@ impl World {
         let direct = programs::dial(&self.sim, host.recorder().node());
         let sent = self.sent_commands.clone();
         let dial = move |to: Server, service| -> Rc<dyn Wire> {
-            let wire = direct(to, service);
-            if service != GROUP_SERVICE && gate.is_none() {
-                return wire;
+            let group = GroupId(to.0 / 10);
+            let mut wire = direct(to, service);
+            if service == GROUP_SERVICE {
+                wire = Rc::new(CommandWire { wire, group, sent: sent.clone() });
             }
-            Rc::new(GatedWire {
-                wire,
-                group: GroupId(to.0 / 10),
-                service,
-                sent: sent.clone(),
-                gate: gate.clone(),
-            })
+            // The gate comes first, so a command that it holds back does not count as sent.
+            match gate.clone() {
+                Some(gate) => Rc::new(GatedWire { wire, group, service, gate }),
+                None => wire,
+            }
         };
         Program::start(&self.sim, host, Rc::new(dial), start, argument)
     }

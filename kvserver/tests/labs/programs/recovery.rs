@@ -48,7 +48,9 @@ pub(crate) struct Cost {
     pub(crate) allocated_bytes: u64,
 }
 
-pub(crate) const MEASURE: Function<(), Vec<Segment>, Cost> = Function {
+pub(crate) type Measure = Function<(), Vec<Segment>, Cost>;
+
+pub(crate) const MEASURE: Measure = Function {
     name: "measure a recovery",
     run: |(), segments| {
         let mut accept = |_: &Segment, _: &Batch<'_>| Ok(());
