@@ -73,8 +73,9 @@ pub fn keep_valid<T>(
         }
         if invalid.is_empty() {
             return Err(CliError::failed(format!(
-                "the solution does not compile with the mutants, and the errors do not point to \
-                 any of them:\n{}",
+                "the code does not compile, and the errors do not point to any mutant. Run `cargo \
+                 check` on the unchanged code; the line numbers below are those of a generated \
+                 copy:\n{}",
                 errors[0].text
             )));
         }

@@ -150,6 +150,8 @@ struct Arm {
 fn write_dispatch(selector: &str, arms: &[Arm], original: &str, program: &mut Program) {
     let _ = write!(program.text, "{{\n    {selector} {{");
     for Arm { mutant, body } in arms {
+        // These lints would fail the build, after `cargo check` has accepted the mutant.
+        program.text.push_str("\n        #[allow(arithmetic_overflow, unconditional_panic)]");
         let _ = write!(program.text, "\n        {mutant} => ");
         let start = program.text.len();
         program.text.push_str(body);

@@ -66,6 +66,20 @@ pub struct MarkerError {
 /// Returns an error if the file is not valid Rust, or if a marker is malformed or does not belong
 /// to exactly one function. Only the first such marker is reported.
 pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
+    scan(text, Err)
+}
+
+/// Like [`find`], but skips invalid markers. Students may move functions, and editors fold code
+/// between `// region` comments.
+pub fn find_valid(text: &str) -> Vec<Region> {
+    scan(text, |_| Ok(())).unwrap_or_default()
+}
+
+/// Returns the regions of a file. `on_invalid` decides whether an invalid marker ends the search.
+fn scan(
+    text: &str,
+    on_invalid: fn(MarkerError) -> Result<(), MarkerError>,
+) -> Result<Vec<Region>, MarkerError> {
     let lines: Vec<&str> = text.lines().collect();
     let mut markers = Vec::new();
     for (number, line) in (1..).zip(&lines) {
@@ -84,24 +98,27 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let functions = functions(text)?;
     let mut regions: Vec<Region> = Vec::new();
     for (line, marker) in markers {
-        let error_at = |message: &str| MarkerError { line, message: message.to_owned() };
-        let (lab, description) = parse_lab_and_description(marker).ok_or_else(|| {
-            error_at("invalid marker; expected `// region lab2a: What the student has to write.`")
-        })?;
-        let function = function_below(line, &functions, &lines).ok_or_else(|| {
-            error_at(
+        let report = |message: &str| on_invalid(MarkerError { line, message: message.to_owned() });
+        let Some((lab, description)) = parse_lab_and_description(marker) else {
+            report("invalid marker; expected `// region lab2a: What the student has to write.`")?;
+            continue;
+        };
+        let Some(function) = function_below(line, &functions, &lines) else {
+            report(
                 "no function directly below this marker; put the marker above the function whose \
                  body is the solution, or among its attributes",
-            )
-        })?;
+            )?;
+            continue;
+        };
         if let Some(other) =
             regions.iter().find(|region| region.body.contains(&function.body.start))
         {
-            return Err(error_at(&format!(
+            report(&format!(
                 "`{}` already belongs to the region on line {}; a function can have only one \
                  marker",
                 function.name, other.line
-            )));
+            ))?;
+            continue;
         }
 
         regions.push(Region {

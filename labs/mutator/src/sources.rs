@@ -6,7 +6,6 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::student_files::{Part, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
 use std::ops::Range;
 use std::path::Path;
 
@@ -90,7 +89,7 @@ impl Source {
     fn parse(path: &str, part: &Part, workspace: &Files) -> Result<Source, CliError> {
         let text = String::from_utf8_lossy(&workspace[path]).into_owned();
         let bodies = crate::bodies(&text).map_err(|error| parse_error(path, error))?;
-        let regions = regions::find(&text).map_err(|error| parse_error(path, error.message))?;
+        let regions = regions::find_valid(&text);
 
         let mut owners = Vec::new();
         for body in &bodies {
@@ -107,8 +106,8 @@ impl Source {
     }
 }
 
-fn parse_error(path: &str, error: impl Display) -> CliError {
-    CliError::usage(format!("{path}: {error}"))
+fn parse_error(path: &str, error: syn::Error) -> CliError {
+    CliError::usage(format!("{path}:{}: invalid Rust: {error}", error.span().start().line))
 }
 
 /// Reads the types that students' code can use.

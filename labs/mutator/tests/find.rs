@@ -215,3 +215,13 @@ fn literals_at_the_limits_of_u64_have_one_neighbor() {
         ["{  }", "{ 18446744073709551614 }"]
     );
 }
+
+/// Each version would have its own closure type, so they could not share a function.
+#[test]
+fn functions_with_opaque_return_types_are_not_mutated() {
+    for output in ["impl Iterator<Item = u64>", "Option<impl Fn() -> u64>"] {
+        let text = format!("fn f(a: u64) -> {output} {{ g(|| a + 1) }} fn g() -> Simple {{ 1 }}");
+        let result = find(&text, &Names::default()).expect("the text is valid Rust");
+        assert_eq!(Vec::from_iter(result.mutants.iter().map(|mutant| mutant.body)), [1; 3]);
+    }
+}

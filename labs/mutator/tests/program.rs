@@ -34,6 +34,9 @@ impl TestProgram {
         let versions = [
             version(0, 1, "{ if from == 5 { return 50 } from }"),
             version(0, 3, "{ self.by }"),
+            // `cargo check` accepts these two, but by default a build does not.
+            version(0, 5, "{ let zero = 0; zero - 1 }"),
+            version(0, 6, "{ from / 0 }"),
             version(1, 2, "{ println!(\"other\") }"),
             version(1, 4, "{ let mut n = 0; while n < 1 { n += 0; } }"),
         ];

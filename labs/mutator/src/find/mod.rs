@@ -61,13 +61,21 @@ pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
 
         // A change that reproduces the original body is not a mutant.
         finder.seen_bodies.insert(without_spaces(&text[byte_range(block)]));
-        finder.visit_block(block);
-        finder.mutate_tail(block);
+        if !finder.return_type.is_some_and(is_opaque) {
+            finder.visit_block(block);
+            finder.mutate_tail(block);
+        }
         index += 1;
     });
 
     result.mutants.sort_by_key(|mutant| (mutant.body, mutant.at.start, mutant.at.end));
     Ok(result)
+}
+
+/// Whether a return type contains `impl Trait`. Such a function cannot have several bodies, because
+/// each might return a different closure type.
+fn is_opaque(return_type: &str) -> bool {
+    return_type.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == "impl")
 }
 
 fn without_spaces(text: &str) -> String {
