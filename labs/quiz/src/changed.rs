@@ -6,7 +6,7 @@
 use labs::error::CliError;
 use labs::fingerprint;
 use labs::run::{Suite, list_suites};
-use labs::student_files::{Part, StudentFiles};
+use labs::student_files::{OWN_CORE, Part, StudentFiles};
 use labs::targets::{Binary, Workspace};
 use mutants::program::{FORMAT_VERSION, MUTANT_VAR};
 use mutants::sources::{GeneratedMutant, Sources};
@@ -72,7 +72,7 @@ impl MutatedProgram {
     /// `max_changes` limits the number of changes, because each one adds to the build time.
     ///
     /// # Errors
-    /// Returns an error if the part is unknown or the code does not compile.
+    /// Returns an error if the part has no code, or the code does not compile.
     pub fn open(
         workspace: &Workspace,
         part: &str,
@@ -81,15 +81,10 @@ impl MutatedProgram {
         let files = labs::kit_files::read(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
-        require_rust(&student_files, part)?;
-
-        // Select the changes, from this part and those before it.
-        let parts = student_files.up_to(part).unwrap_or_default();
-        let candidates =
-            sources.generate(|change| parts.iter().any(|part| part.lab == change.lab))?;
+        let candidates = changes_up_to(&sources, &student_files, part)?;
         let candidates = select_changes(candidates, part, max_changes.unwrap_or(usize::MAX));
         let Some(package) = candidates.first().map(|change| change.package.clone()) else {
-            return Err(unknown_part_error(&student_files, part));
+            return Err(CliError::usage(format!("{part} has no code that can be changed")));
         };
 
         // Reuse the previous build if it is of the same code.
@@ -197,6 +192,28 @@ fn load_cached_build(
     Some((changes, suites))
 }
 
+/// Returns the changes to this part and those before it.
+///
+/// # Errors
+/// Returns an error if a file is not valid Rust.
+pub fn changes_up_to(
+    sources: &Sources,
+    student_files: &StudentFiles,
+    part: &str,
+) -> Result<Vec<GeneratedMutant>, CliError> {
+    let parts = student_files.up_to(part).unwrap_or_default();
+    let mut changes = sources.generate(|change| parts.iter().any(|part| part.lab == change.lab))?;
+
+    // In the open style, students write the whole core, and no function belongs to just one part.
+    if student_files.part(part).is_some_and(Part::is_core) {
+        for change in changes.iter_mut().filter(|change| change.path == OWN_CORE) {
+            part.clone_into(&mut change.lab);
+            change.is_student_code = true;
+        }
+    }
+    Ok(changes)
+}
+
 /// Selects the changes for a part. If the part has too few, changes from earlier parts are added,
 /// because students also wrote those functions and this part's tests depend on them.
 ///
@@ -241,8 +258,18 @@ pub fn select_changes(
     selected
 }
 
+/// Returns the part with this name, if students write it in Rust and its tests run that code.
+pub(crate) fn rust_part(workspace: &Workspace, name: &str) -> Result<Part, CliError> {
+    let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+    require_rust(&student_files, name)?;
+    match student_files.part(name) {
+        Some(part) if part.scripts_for.is_none() => Ok(part.clone()),
+        _ => Err(unknown_part_error(&student_files, name)),
+    }
+}
+
 /// Refuses lab 2 and its parts if their tests do not run the Rust core.
-pub(crate) fn require_rust(student_files: &StudentFiles, name: &str) -> Result<(), CliError> {
+fn require_rust(student_files: &StudentFiles, name: &str) -> Result<(), CliError> {
     let is_named = |part: &Part| part.lab == name || labs::points::lab(&part.lab) == name;
     let has_python_part =
         |list: &StudentFiles| list.parts.iter().any(|part| part.is_python() && is_named(part));

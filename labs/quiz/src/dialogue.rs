@@ -1,6 +1,6 @@
 //! Asks the questions in the terminal.
 
-use crate::changed::MutatedProgram;
+use crate::changed::{MutatedProgram, rust_part};
 use crate::cli::Arguments;
 use crate::maker::QuestionGenerator;
 use crate::question::Question;
@@ -9,7 +9,6 @@ use crate::steps::StepQuiz;
 use anyhow::Context;
 use labs::cli::StepArguments;
 use labs::error::CliError;
-use labs::student_files::{Part, StudentFiles};
 use labs::targets::Workspace;
 use std::io::{BufRead, Write};
 use std::process::ExitCode;
@@ -37,15 +36,22 @@ struct Tally {
 /// # Errors
 /// Returns an error if the code cannot be built or run.
 pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
-    if let Some(script) = &arguments.script {
-        return script_question::main(arguments, script.as_deref());
-    }
     let workspace = Workspace::current()?;
     let seed = arguments.seed();
     let part = arguments.part.as_str();
-    let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+    let is_core = rust_part(&workspace, part)?.is_core();
 
-    let is_core = student_files.part(part).is_some_and(Part::is_core);
+    if let Some(script) = &arguments.script {
+        if !is_core {
+            return Err(CliError::usage(format!(
+                "{part} does not support scripts; choose lab4a or one of the lab 2 parts"
+            )));
+        }
+        return script_question::main(&workspace, arguments, script.as_deref());
+    }
+    if arguments.page && !is_core {
+        return Err(no_page_error(part));
+    }
     if is_core && !arguments.page && !arguments.runs {
         let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
         return run_in_terminal(|number| quiz.question(number), arguments, seed);
@@ -92,8 +98,10 @@ fn run_in_terminal(
     if arguments.json {
         return Ok(ExitCode::SUCCESS);
     }
+    let runs = if arguments.runs { " --runs" } else { "" };
     println!(
-        "\n{}\nTo get the same questions again: cargo labs quiz {} --seed {seed}",
+        "\n{}\nTo get the same questions again: cargo labs quiz {}{runs} --count {count} --seed \
+         {seed}",
         score.summary(),
         arguments.part
     );
@@ -117,11 +125,7 @@ fn run_in_browser(
     }
     let binary = generator.program().suites.first().map(|suite| suite.binary.path().to_owned());
     if questions.is_empty() {
-        return Err(CliError::usage(format!(
-            "--page is not available for {}; run the command without --page to answer questions in \
-             the terminal",
-            arguments.part
-        )));
+        return Err(no_page_error(&arguments.part));
     }
 
     let file = generator.temp_dir().join("questions.json");
@@ -137,6 +141,13 @@ fn run_in_browser(
         binary,
         questions: Some(file),
     })
+}
+
+fn no_page_error(part: &str) -> CliError {
+    CliError::usage(format!(
+        "--page is not available for {part}; run the command without --page to answer questions in \
+         the terminal"
+    ))
 }
 
 impl Score {

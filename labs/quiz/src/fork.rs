@@ -32,7 +32,7 @@ fn format_choice(outcome: &Outcome, all_outcomes: &[Outcome]) -> String {
 }
 
 /// A step in which a server behaves differently after a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fork {
     /// The step.
     pub step: Step,

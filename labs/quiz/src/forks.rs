@@ -19,20 +19,19 @@ impl QuestionGenerator {
         let changes = self.reachable_changes(&run)?;
         let effects = self.measure_effects(&run, &records, &changes)?;
 
-        // Group the changes by the position of their fork, and then by their outcome there.
-        let mut forks: BTreeMap<usize, ForkOutcomes> = BTreeMap::new();
+        // Group the changes by their fork, and then by their outcome there. Forks at one position
+        // can be in different steps: one change extends a step, and another alters the next.
+        let mut groups: BTreeMap<Fork, Outcomes> = BTreeMap::new();
         for (change, effect) in &effects {
             let Some((fork, outcome)) = &effect.fork else { continue };
-            let group = forks
-                .entry(fork.position)
-                .or_insert(ForkOutcomes { fork: *fork, outcomes: Outcomes::new() });
-            group.outcomes.entry(outcome.clone()).or_default().push(*change);
+            groups.entry(*fork).or_default().entry(outcome.clone()).or_default().push(*change);
         }
 
         // Drop the outcomes that read the same as that of the unchanged code.
-        let mut forks: Vec<ForkOutcomes> = forks.into_values().collect();
-        for ForkOutcomes { fork, outcomes } in &mut forks {
+        let mut forks = Vec::new();
+        for (fork, mut outcomes) in groups {
             outcomes.remove(&fork.outcome(&records[fork.position..]));
+            forks.push(ForkOutcomes { fork, outcomes });
         }
         Ok(ReplayedRun { run, records, forks, effects })
     }

@@ -5,13 +5,13 @@
 //! debugger shows the failure within a limited number of steps, and the compiler emits no new
 //! warnings.
 
-use crate::changed::{MutatedProgram, UNCHANGED, with_change};
+use crate::changed::{MutatedProgram, UNCHANGED, rust_part, with_change};
 use crate::cli::HuntArguments;
 use crate::maker::QuestionGenerator;
 use crate::question::{describe_change, format_diff};
 use anyhow::Context;
 use labs::error::CliError;
-use labs::files;
+use labs::files::{self, Files};
 use labs::step::convert_run;
 use labs::targets::Workspace;
 use mutants::sharing;
@@ -51,7 +51,7 @@ pub struct PlantedBug {
 /// Returns an error if the code cannot be built or run, or the copy cannot be written.
 pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
-    let part = &arguments.part;
+    let part = &rust_part(&workspace, &arguments.part)?.lab;
     let solution_file =
         sharing::copy_directory(&workspace.root, "mutants")?.join(format!("hunt-{part}.txt"));
     if arguments.reveal {
@@ -81,10 +81,11 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
         format_diff(&planted_bug.change, &generator.program().sources),
         planted_bug.failing_tests.join(", ")
     );
+    plant(&workspace, &planted_bug.change, generator.program(), &folder)?;
+    // The solution stays outside the copy, because instructors hand out copies in exams.
     std::fs::write(&solution_file, solution_text)
         .with_context(|| format!("cannot write {}", solution_file.display()))?;
-    plant(&workspace, &planted_bug.change, generator.program(), &folder)?;
-    print_instructions(&planted_bug, &folder, part, seed);
+    print_instructions(&planted_bug, &workspace.root, &folder, part, seed);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -92,25 +93,28 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
 fn reveal(solution_file: &Path, part: &str) -> Result<ExitCode, CliError> {
     let text = std::fs::read_to_string(solution_file).map_err(|_| {
         CliError::usage(format!(
-            "no bug has been planted in {part} yet; to plant one, run `cargo labs hunt {part}`"
+            "no {part} bug has been planted from this workspace. If this is the copy with the bug, \
+             run the command in your own workspace; to plant a bug, run `cargo labs hunt {part}`"
         ))
     })?;
     print!("{text}");
     Ok(ExitCode::SUCCESS)
 }
 
-fn print_instructions(planted_bug: &PlantedBug, folder: &Path, part: &str, seed: u64) {
+fn print_instructions(planted_bug: &PlantedBug, root: &Path, folder: &Path, part: &str, seed: u64) {
     println!(
-        "{} contains a copy of your code with one small bug in {part}. {} of the part's {} tests \
-         fail because of it.\n\n  cd {}\n  cargo test -p {} {part}\n\nFind the bug, fix it, and \
-         explain in one sentence what was wrong. Any fix that makes all tests pass is accepted. \
-         The first build takes a few minutes.\nTo see the bug: cargo labs hunt {part} --reveal\nTo \
-         plant the same bug again: cargo labs hunt {part} --seed {seed}",
+        "{} contains a copy of your code with one small bug in {part}. At least {} of the part's \
+         {} tests fail because of it.\n\n  cd {}\n  cargo test -p {} {part}\n\nFind the bug, fix \
+         it, and explain in one sentence what was wrong. Any fix that makes all tests pass is \
+         accepted. The first build takes a few minutes.\n\nBack in {}:\n  To see the bug: cargo \
+         labs hunt {part} --reveal\n  To plant the same bug again, delete the copy and run: cargo \
+         labs hunt {part} --seed {seed}",
         folder.display(),
         planted_bug.failing_tests.len(),
         planted_bug.test_count,
         folder.display(),
         planted_bug.change.package,
+        root.display(),
     );
 }
 
@@ -148,7 +152,25 @@ fn plant(
         change.path.clone(),
         change.mutant.apply(program.sources.text(&change.path)).into_bytes(),
     );
-    Ok(files::write(&files, dir)?)
+    write_copy(&files, dir)
+}
+
+/// Writes files to a new directory.
+///
+/// # Errors
+/// Returns an error if the directory exists, or a file cannot be written.
+pub fn write_copy(files: &Files, dir: &Path) -> Result<(), CliError> {
+    // An earlier check is not enough: the search takes minutes, and a path such as `new/..` exists
+    // only once its parent does.
+    std::fs::create_dir_all(dir.parent().unwrap_or(dir))
+        .and_then(|()| std::fs::create_dir(dir))
+        .map_err(|error| {
+            CliError::usage(format!(
+                "cannot create {}: {error}; choose another directory with --folder",
+                dir.display()
+            ))
+        })?;
+    Ok(files::write(files, dir)?)
 }
 
 impl QuestionGenerator {

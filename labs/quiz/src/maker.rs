@@ -9,7 +9,7 @@ use fastrand::Rng;
 use labs::error::CliError;
 use labs::run::{Suite, default_jobs};
 use labs::step::{convert_run, script_path};
-use labs::targets::{Binary, Request, Seeds, Traces};
+use labs::targets::{Binary, Request, Seeds, Termination, Traces};
 use mutants::Kind;
 use mutants::coverage::covered_blocks;
 use mutants::sources::GeneratedMutant;
@@ -35,8 +35,9 @@ const MAX_SCRIPT_STEPS: usize = 1_500;
 const TIME_LIMIT_VAR: &str = "RAFTLAB_LONGEST";
 /// A change counts as correct if it passes all tests with this many seeds.
 const ACCEPTANCE_SEEDS: u64 = 3;
-/// The number of seeds with which the answer to a question must be the same.
-const CHECKED_SEEDS: u64 = 8;
+/// The number of seeds with which the answer to a question must be the same: all that a student
+/// would run.
+const CHECKED_SEEDS: u64 = scenario::last_result::SEEDS;
 /// The number of changes per run that are checked with those seeds before another run is tried.
 const MAX_CHECKED_CHANGES: usize = 4;
 
@@ -187,7 +188,7 @@ impl QuestionGenerator {
                 || script_path(&test.name, &self.program.root).is_some()
         });
 
-        let mut has_passed_a_test = !self.replayed_runs.is_empty();
+        let mut has_passed_a_test = !self.replayed_runs.is_empty() || !self.long_tests.is_empty();
         for runs_examined in self.replayed_runs.len()..MAX_RUNS {
             // Run a random test with the unchanged code. It must pass, and be short.
             tests.retain(|(_, test)| !self.long_tests.contains(&test.name));
@@ -246,8 +247,9 @@ impl QuestionGenerator {
                 convert_run(&program, &run.test.name, run.seed, &self.program.root)
             && script.steps.len() <= MAX_SCRIPT_STEPS
         {
-            // Use the script only if it passes, as the run did.
-            let file = self.temp_dir.path().join("run.script");
+            // Use the script only if it passes, as the run did. Cached runs replay their files
+            // later, so each run needs its own.
+            let file = self.temp_dir.path().join(format!("{}-{}.script", run.test.name, run.seed));
             std::fs::write(&file, script.text())
                 .with_context(|| format!("cannot write {}", file.display()))?;
             let trace = Trace::from_script(&program, &file)?;
@@ -404,12 +406,11 @@ impl QuestionGenerator {
         }
         let names = self.tests().into_iter().map(|(_, test)| test.name).collect();
         let request = request(names, Seeds::RangeUntilFailure(0, ACCEPTANCE_SEEDS));
-        let mut passed = true;
         let (_dir, program) = with_temp_dir(&with_change(binary, number))?;
-        program.run_while(&request, Some(RUN_TIMEOUT), |line| {
-            passed = line.is_some_and(|line| line.verdict == RunVerdict::Pass);
-            passed
+        let termination = program.run_while(&request, Some(RUN_TIMEOUT), |line| {
+            line.is_some_and(|line| line.verdict == RunVerdict::Pass)
         })?;
+        let passed = termination == Termination::Finished;
         self.accepted.insert(number, passed);
         Ok(passed)
     }

@@ -38,16 +38,13 @@ struct ScriptQuestion {
 ///
 /// # Errors
 /// Returns an error if the code cannot be built or run, or the script cannot be played.
-pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, CliError> {
+pub fn main(
+    workspace: &Workspace,
+    arguments: &Arguments,
+    script: Option<&Path>,
+) -> Result<ExitCode, CliError> {
     let part = &arguments.part;
-    let workspace = Workspace::current()?;
-    let program = MutatedProgram::open(&workspace, part, arguments.changes)?;
-    if !program.has_scripts() {
-        return Err(CliError::usage(format!(
-            "{part} does not support scripts; choose lab4a or one of the lab 2 parts"
-        )));
-    }
-
+    let program = MutatedProgram::open(workspace, part, arguments.changes)?;
     let question_file =
         sharing::copy_directory(&workspace.root, "mutants")?.join(format!("script-{part}.json"));
     let mut generator = QuestionGenerator::new(program, part, arguments.seed())?;

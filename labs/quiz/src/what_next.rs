@@ -7,6 +7,7 @@ use crate::played::{ForkOutcomes, Outcomes, ReplayedRun};
 use crate::question::{Choice, Moment, Question, change_location, describe_change};
 use crate::run::Step;
 use labs::error::CliError;
+use std::collections::BTreeSet;
 use tracecheck::schema::{Event, Node, Record};
 use tracecheck::{ColumnOptions, columns, phrase};
 
@@ -197,7 +198,7 @@ impl QuestionGenerator {
         let change = describe_change(self.change(number), &self.program.sources);
         let mut why = format!("is what your code would do with this change: {change}.");
         if answer.accepted_change.is_some() {
-            why += " All tests pass with this change, too.";
+            why += " The part's tests pass with this change too, for the seeds that were tried.";
         }
         Choice { text, why }
     }
@@ -247,8 +248,7 @@ fn choice_texts(answers: &[Answer]) -> Vec<String> {
     choices(&answers.iter().map(|answer| answer.outcome.clone()).collect::<Vec<_>>())
 }
 
-/// Whether all of these texts are distinct. A text that ends with "…" is compared only up to the
-/// ellipsis.
+/// Whether no two of these choices can describe the same actions, in any order.
 pub fn are_distinct(texts: &[String]) -> bool {
     for (index, text) in texts.iter().enumerate() {
         if texts[index + 1..].iter().any(|other| may_be_equal(text, other)) {
@@ -259,12 +259,15 @@ pub fn are_distinct(texts: &[String]) -> bool {
 }
 
 fn may_be_equal(left: &str, right: &str) -> bool {
-    if !left.ends_with('…') && !right.ends_with('…') {
-        return left == right;
+    let mut left: BTreeSet<&str> = left.split("; ").collect();
+    let mut right: BTreeSet<&str> = right.split("; ").collect();
+    // An ellipsis can stand for any other actions.
+    match (left.remove("…"), right.remove("…")) {
+        (false, false) => left == right,
+        (true, false) => left.is_subset(&right),
+        (false, true) => right.is_subset(&left),
+        (true, true) => true,
     }
-    let left = left.trim_end_matches("; …");
-    let right = right.trim_end_matches("; …");
-    left.starts_with(right) || right.starts_with(left)
 }
 
 /// Which records a table shows if there are too many.

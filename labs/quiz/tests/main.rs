@@ -2,11 +2,15 @@
 
 mod steps;
 
-use mutants::sources::GeneratedMutant;
+use labs::files::{self, Files};
+use labs::student_files::{self, OWN_CORE, StudentFiles};
+use mutants::sources::{GeneratedMutant, Sources};
 use mutants::{Kind, Mutant};
-use quiz::changed::select_changes;
+use quiz::changed::{changes_up_to, select_changes};
 use quiz::fork::{Fork, choices};
 use quiz::what_next::{are_distinct, describe_situation};
+use std::collections::BTreeSet;
+use std::process::Command;
 use tracecheck::schema::{Event, Kind as MessageKind, Node, Record, Role, Server, Stamp, State};
 
 fn vote(server: u8, seq: u64, t_ns: u64, term: u64) -> Record {
@@ -78,6 +82,19 @@ fn choices_show_only_differences_and_are_distinct() {
     assert_eq!(texts, ["votes", "none of these", "refuses; a; b; c; …"]);
     assert!(are_distinct(&texts));
     assert!(!are_distinct(&["refuses; a; …".to_owned(), "refuses; a; b".to_owned()]));
+}
+
+#[test]
+fn two_choices_never_describe_the_same_actions() {
+    for (left, right, expected) in [
+        ("a; b", "b; a", false),
+        // Both are true if the server does all five.
+        ("a; b; c; d; …", "a; b; c; e; …", false),
+        ("a; b", "a; b; c", true),
+        ("a; b", "a; b; c; d; …", true),
+    ] {
+        assert_eq!(are_distinct(&[left, right].map(str::to_owned)), expected, "{left} / {right}");
+    }
 }
 
 #[test]
@@ -167,4 +184,73 @@ fn a_small_part_includes_changes_of_earlier_parts() {
             .iter()
             .all(|change| change.mutant.body == changes[0].mutant.body))
     );
+}
+
+/// Returns the functions that students are asked about in a part, if labs 2A to 2C share one file.
+fn functions_in_part(path: &str, text: &str, part: &str) -> BTreeSet<String> {
+    let list = ["lab2a", "lab2b", "lab2c"]
+        .map(|lab| format!("[[part]]\nlab = {lab:?}\nfiles = [{path:?}]\n"))
+        .concat();
+    let files =
+        Files::from([(student_files::PATH.into(), list.into()), (path.into(), text.into())]);
+    let dir = tempfile::tempdir().expect("a temporary directory can be created");
+    files::write(&files, dir.path()).expect("the files can be written");
+
+    let student_files = StudentFiles::load(dir.path()).expect("the list is valid");
+    let sources = Sources::read(dir.path(), &files).expect("the text is valid Rust");
+    let mut changes = changes_up_to(&sources, &student_files, part).expect("the part exists");
+    changes.retain(|change| change.is_student_code && change.lab == part);
+    changes.into_iter().map(|change| change.function).collect()
+}
+
+const MARKED_CORE: &str = "// region lab2a: step\nfn step() { a(); }\nfn helper() { b(); }\n";
+
+#[test]
+fn an_open_style_core_belongs_to_every_part() {
+    for part in ["lab2a", "lab2c"] {
+        let functions = functions_in_part(OWN_CORE, MARKED_CORE, part);
+        assert_eq!(Vec::from_iter(functions), ["helper", "step"], "{part}");
+    }
+}
+
+#[test]
+fn comments_that_are_not_valid_markers_are_ignored() {
+    for comment in ["// region: helpers\n", "// region lab2a: a deleted function\nstruct S;\n"] {
+        let text = format!("{comment}{MARKED_CORE}");
+        let functions = functions_in_part("raft/src/core/election.rs", &text, "lab2a");
+        assert_eq!(Vec::from_iter(functions), ["step"], "{comment}");
+    }
+}
+
+#[test]
+fn a_bug_is_never_planted_in_an_existing_directory() {
+    let dir = tempfile::tempdir().expect("a temporary directory can be created");
+    let file = dir.path().join("core.rs");
+    std::fs::write(&file, "correct").expect("the file can be written");
+    let copy = Files::from([("core.rs".into(), "wrong".into())]);
+    for folder in ["missing/..", "."] {
+        assert!(quiz::hunt::write_copy(&copy, &dir.path().join(folder)).is_err(), "{folder}");
+        assert_eq!(std::fs::read(&file).expect("the file exists"), b"correct");
+    }
+    quiz::hunt::write_copy(&copy, &dir.path().join("new/copy")).expect("the directory is new");
+}
+
+#[test]
+fn unsupported_parts_are_refused_before_anything_is_built() {
+    let hunt = env!("CARGO_BIN_EXE_hunt");
+    let quiz = env!("CARGO_BIN_EXE_quiz");
+    for (program, arguments, expected) in [
+        (hunt, "lab2b --reveal", "this needs Rust source"),
+        (hunt, "lab9 --reveal", "available parts"),
+        (quiz, "lab2b --script", "this needs Rust source"),
+        (quiz, "lab1 --script", "does not support scripts"),
+        (quiz, "lab1 --page", "--page is not available"),
+    ] {
+        let mut command = Command::new(program);
+        command.args(arguments.split(' ')).current_dir(testkit::workspace_root());
+        command.env(scenario::external::COMMAND_VAR, "python3 core.py");
+        let output = command.output().expect("the program starts");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains(expected), "{arguments}: {stderr}");
+    }
 }

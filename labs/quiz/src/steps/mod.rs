@@ -509,7 +509,7 @@ impl StepQuiz {
     /// Returns the sections to read about the changed function. Its region's marker ends with them,
     /// in parentheses.
     fn further_reading(&self, change: &GeneratedMutant) -> Option<String> {
-        let regions = regions::find(self.sources.text(&change.path)).ok()?;
+        let regions = regions::find_valid(self.sources.text(&change.path));
         let region = regions
             .iter()
             .find(|region| change.function.ends_with(&format!("::{}", region.function)))?;

@@ -1,7 +1,7 @@
 //! Builds the program in `raft/quiz` with many versions of the student's functions, and runs it.
 
 use super::table::Table;
-use crate::changed::{UNCHANGED, require_rust};
+use crate::changed::UNCHANGED;
 use crate::question::deletions;
 use anyhow::Context;
 use fastrand::Rng;
@@ -69,7 +69,6 @@ impl StepProgram {
         let files = labs::kit_files::read(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
-        require_rust(&student_files, part)?;
 
         // Select the versions of the functions in this part's files.
         let paths =

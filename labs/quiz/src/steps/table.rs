@@ -159,7 +159,7 @@ fn format_fields(value: &Value) -> String {
         let name = name.as_deref().unwrap_or_default();
         let is_group = matches!(value, Value::Group { .. });
         let is_short_option = value.name() == "Some" && !value.to_string().contains(' ');
-        if is_group && value.is_empty() {
+        if is_group && value.is_empty() && !value.may_contain_variant() {
             empty_fields.push(name);
         } else if !is_group || is_short_option {
             short_fields.push(format!("{name}: {value}"));

@@ -73,6 +73,13 @@ impl Value {
         }
     }
 
+    /// Whether this contains a name with fields that may be a variant, and so must be printed.
+    pub(super) fn may_contain_variant(&self) -> bool {
+        let Value::Group { name, items, .. } = self else { return false };
+        (!name.is_empty() && !is_obvious(name))
+            || items.iter().any(|(_, value)| value.may_contain_variant())
+    }
+
     /// Formats a log as `[1: t1 no-op, 2: t1 "a"]`. Its list of configurations only repeats its
     /// entries.
     fn format_log(&self) -> Option<String> {
@@ -138,14 +145,16 @@ fn is_obvious(name: &str) -> bool {
     is_message || OBVIOUS_NAMES.contains(&name)
 }
 
-const OBVIOUS_NAMES: [&str; 9] = [
+const OBVIOUS_NAMES: [&str; 11] = [
     "Config",
     "Conflict",
     "Durable",
     "Hard",
     "Incoming",
+    "Log",
     "Membership",
     "Progress",
+    "Reads",
     "Saved",
     "Snap",
 ];

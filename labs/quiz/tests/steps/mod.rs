@@ -181,6 +181,20 @@ fn an_outcome_is_split_into_facts() {
     assert!(["Some(0)", "[0]", "{s1: 0}"].iter().all(|text| !Value::parse(text).is_empty()));
 }
 
+#[test]
+fn the_state_shows_variants_whose_fields_are_empty() {
+    let mut table = Table::default();
+    table.read(
+        "quiz-steps\tstep\t0\ts1\tCore { role: Candidate { votes: {} }, transfer: Transfer { \
+         phase: Probe { next: 0 } }, log: Log { base: (0, 0), entries: [] }, reads: Reads { now: \
+         [] } }\tTimer(Election)",
+    );
+    let state = table.steps[0].format();
+    for expected in ["Candidate", "Probe", "empty or zero: log, reads\n"] {
+        assert!(state.contains(expected), "{state}");
+    }
+}
+
 #[derive(Debug)]
 #[allow(dead_code, reason = "only printed")]
 enum Shape {
