@@ -36,9 +36,9 @@ pub(crate) fn corruption_error(reason: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.into())
 }
 
-/// Returns the offset of a chunk in the file.
+/// Returns the offset of a chunk in the file, or `u64::MAX` if no file can contain the chunk.
 fn chunk_offset(chunk: u64) -> u64 {
-    HEADER_BYTES + chunk * (CHUNK_BYTES + CHECKSUM_BYTES)
+    chunk.saturating_mul(CHUNK_BYTES + CHECKSUM_BYTES).saturating_add(HEADER_BYTES)
 }
 
 /// Writes the service state to a file, chunk by chunk.

@@ -13,6 +13,9 @@ use crate::{Descriptor, Fault, OpenError, Snapshots};
 use std::collections::VecDeque;
 use std::io::ErrorKind;
 
+/// No log reaches this segment number. The limit leaves the pool room to keep counting.
+const MAX_SEGMENT_NUMBER: u64 = u64::MAX / 2;
+
 /// The result of reading all segments.
 #[derive(Default)]
 pub(crate) struct ScannedLog {
@@ -169,6 +172,9 @@ fn check_header(bytes: &[u8], disk: u64, number: u64) -> Result<SegmentHeader, F
         let reason =
             format!("the file contains segment {}, which does not match its name", header.number);
         return Err(reason.into());
+    }
+    if number > MAX_SEGMENT_NUMBER {
+        return Err("the segment number is out of range".into());
     }
     Ok(header)
 }

@@ -3,7 +3,7 @@
 use super::server::{TestServer, open_log, options};
 use raft::core::Saved;
 use raft_wal::memory::MemoryDisk;
-use raft_wal::{Folder, Options};
+use raft_wal::{Descriptor, Folder, Options};
 use std::collections::BTreeMap;
 
 /// Returns a disk with several segments and two snapshots after a clean shutdown, and its contents.
@@ -205,6 +205,41 @@ fn a_renamed_segment_is_rejected() {
     }
     let error = open_log(&disk, &options()).err().expect("the segments are swapped").to_string();
     assert!(error.contains(&format!("{first}, byte 0: the file contains segment ")), "{error}");
+}
+
+#[test]
+fn a_segment_number_that_would_overflow_is_damage() {
+    let disk = MemoryDisk::new(1);
+    open_log(&disk, &options()).expect("an empty disk opens");
+    let first = "0000000001.segment";
+    let mut bytes = disk.bytes(first);
+    disk.remove(first).expect("it exists");
+
+    bytes[24..32].copy_from_slice(&u64::MAX.to_le_bytes());
+    let checksum = crc32fast::hash(&bytes[..40]);
+    bytes[40..44].copy_from_slice(&checksum.to_le_bytes());
+    let disk = with_file(&disk, &format!("{}.segment", u64::MAX), &bytes);
+    let error = open_log(&disk, &options()).err().expect("the segment is rejected").to_string();
+    assert!(error.contains("the segment number is out of range"), "{error}");
+}
+
+#[test]
+fn a_snapshot_offset_that_would_overflow_is_past_the_end_of_the_file() {
+    let disk = MemoryDisk::new(1);
+    let (wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
+    let descriptor = Descriptor { index: 9, term: 2, length: u64::MAX, checksum: 0, members: None };
+
+    // The file consists of a valid header.
+    let fields = descriptor.encode();
+    let numbers = [1, wal.snapshots.disk(), fields.len() as u64].map(u64::to_le_bytes);
+    let start = [b"raft-snp", numbers.as_flattened()].concat();
+    let checksum = u64::from(crc32fast::hash(&[&start[..], &fields].concat()));
+    let header = [&start[..], &checksum.to_le_bytes(), &fields].concat();
+    let file = disk.create(&descriptor.file_name()).expect("the disk has space");
+    file.write_at(0, &header).expect("the disk has space");
+
+    let error = wal.snapshots.chunk(&descriptor, u64::MAX - 1, 1).expect_err("it has no data");
+    assert!(error.to_string().contains("the file is truncated"), "{error}");
 }
 
 #[test]
