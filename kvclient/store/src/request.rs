@@ -4,8 +4,10 @@
 //! added at the end.
 
 use crate::auth::AuthChange;
-use crate::{Bytes, Keys};
-use serde::{Deserialize, Serialize};
+use crate::{Bytes, Keys, MAX_OPERATIONS};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
+use std::cell::Cell;
 
 /// The revision of the store, which increases with every write. An empty store has revision 1. It
 /// is signed because clients can send any number in a comparison.
@@ -154,9 +156,33 @@ pub struct Txn {
     pub compare: Vec<Compare>,
     /// The operations to execute if all conditions hold. Each operation sees the effects of the
     /// previous ones.
+    #[serde(deserialize_with = "deserialize_branch")]
     pub success: Vec<Operation>,
     /// The operations to execute otherwise.
+    #[serde(deserialize_with = "deserialize_branch")]
     pub failure: Vec<Operation>,
+}
+
+/// Decodes a branch of a transaction. Decoding is recursive and precedes validation, so without a
+/// limit on the depth, one request could overflow the stack.
+fn deserialize_branch<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<Operation>, D::Error> {
+    /// More than a valid transaction can have, so that validation reports the usual error.
+    const MAX_DEPTH: usize = 2 * MAX_OPERATIONS;
+    thread_local! {
+        /// The number of branches being decoded. Serde cannot pass it as an argument.
+        static DEPTH: Cell<usize> = const { Cell::new(0) };
+    }
+
+    let depth = DEPTH.get();
+    if depth == MAX_DEPTH {
+        return Err(D::Error::custom("the transaction is nested too deeply"));
+    }
+    DEPTH.set(depth + 1);
+    let branch = Vec::deserialize(deserializer);
+    DEPTH.set(depth);
+    branch
 }
 
 /// An operation, on its own or in a transaction.

@@ -91,6 +91,20 @@ fn nested_transactions_share_the_operation_limit() {
 }
 
 #[test]
+fn decoding_limits_the_nesting_of_transactions() {
+    // Each level is a transaction without conditions that has one operation in one branch.
+    for (opening, closing) in [(&[3, 0, 1][..], &[0][..]), (&[3, 0, 0, 1], &[])] {
+        let decode = |depth| {
+            let bytes = [opening.repeat(depth), vec![3, 0, 0, 0], closing.repeat(depth)].concat();
+            postcard::from_bytes::<Operation>(&bytes).map(|operation| operation.check())
+        };
+        decode(200_000).expect_err("it would overflow the stack");
+        assert_eq!(decode(MAX_OPERATIONS), Ok(Ok(())));
+        assert_eq!(decode(MAX_OPERATIONS + 1), Ok(Err(CommandError::TooManyOperations)));
+    }
+}
+
+#[test]
 fn a_key_is_changed_twice_only_where_etcd_allows_it() {
     let write = |value: Option<&str>| {
         Operation::Put(Put {
