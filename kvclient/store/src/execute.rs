@@ -317,7 +317,7 @@ impl Store {
                 order: pending.change_count,
                 value: Some(value.expect("a preserved value has been checked to exist").clone()),
                 created: old.map_or(pending.revision, |old| old.created),
-                version: old.map_or(0, |old| old.version) + 1,
+                version: old.map_or(0, |old| old.version).saturating_add(1),
                 lease: put.lease.unwrap_or(old.map_or(NO_LEASE, |old| old.lease)),
             }
         });

@@ -27,6 +27,21 @@ pub struct Head {
     pub leases: Vec<(LeaseId, i64)>,
 }
 
+/// No store reaches this revision, even after an import from etcd. The limit leaves room to keep
+/// counting.
+const MAX_REVISION: Revision = Revision::MAX / 4 * 3;
+
+impl Head {
+    /// Whether all revisions are in range and in order.
+    fn is_consistent(&self) -> bool {
+        let is_valid_gap = |&(last_before, first_after): &(Revision, Revision)| {
+            [0, last_before, first_after, self.revision].is_sorted()
+        };
+        [0, self.compacted, self.revision, MAX_REVISION].is_sorted()
+            && self.gaps.iter().all(is_valid_gap)
+    }
+}
+
 /// A key with its versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyHistory {
@@ -215,12 +230,16 @@ pub struct StoreBuilder {
     /// The changes after the first [`CHUNK_LEN`] of a revision, grouped by revision and by chunk
     /// within it. Otherwise one large deletion would make a huge group.
     overflow: BTreeMap<(Revision, u32), Vec<Change>>,
+    /// The key and revision of the last version added; initially the empty key and 0.
+    last_version: (Bytes, Revision),
+    is_consistent: bool,
 }
 
 impl StoreBuilder {
     /// Creates a builder from the metadata. `max_history_bytes` is the history size limit, as in
     /// [`Store::with_history`].
     pub fn new(head: Head, max_history_bytes: u64) -> StoreBuilder {
+        let is_consistent = head.is_consistent();
         let mut store = Store::with_history(max_history_bytes);
         store.revision = head.revision;
         store.compacted = head.compacted;
@@ -230,7 +249,13 @@ impl StoreBuilder {
         for (id, ttl_seconds) in head.leases {
             store.leases.insert(id, LeaseState { ttl_seconds, ..LeaseState::default() });
         }
-        StoreBuilder { store, changes: BTreeMap::new(), overflow: BTreeMap::new() }
+        StoreBuilder {
+            store,
+            changes: BTreeMap::new(),
+            overflow: BTreeMap::new(),
+            last_version: Default::default(),
+            is_consistent,
+        }
     }
 
     /// Sets the values of [`Snapshot::metadata`].
@@ -254,6 +279,12 @@ impl StoreBuilder {
 
     /// Adds a version of a key, after its older ones.
     pub fn add_version(&mut self, key: &Bytes, version: Version) {
+        let position = (key.clone(), version.modified);
+        if position < self.last_version || !(0..=self.store.revision).contains(&version.modified) {
+            self.is_consistent = false;
+        }
+        self.last_version = position;
+
         let change = self.store.add_version(key, |_| version);
         if change.revision < self.store.compacted {
             return;
@@ -268,6 +299,12 @@ impl StoreBuilder {
     /// Returns about how much memory the store takes so far.
     pub fn bytes(&self) -> u64 {
         self.store.total_bytes() + (self.store.version_count() * size_of::<Change>()) as u64
+    }
+
+    /// Whether all revisions so far are in range, and the keys and their versions are in order.
+    /// Otherwise the snapshot is damaged, and the store must not be used.
+    pub fn is_consistent(&self) -> bool {
+        self.is_consistent
     }
 
     /// Returns the restored store.

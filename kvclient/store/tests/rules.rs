@@ -105,6 +105,18 @@ fn decoding_limits_the_nesting_of_transactions() {
 }
 
 #[test]
+fn the_version_of_a_restored_key_does_not_overflow() {
+    let head = Head { revision: 2, compacted: 0, gaps: Vec::new(), leases: Vec::new() };
+    let mut builder = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
+    let value = Some("old".into());
+    let version = Version { modified: 2, order: 0, value, created: 2, version: i64::MAX, lease: 0 };
+    builder.add_version(&"k".into(), version);
+    let mut store = builder.finish();
+    store.execute(&put("k", b"new")).expect("the put is valid");
+    assert_eq!(store.scan(&Keys::all()).next().map(|pair| pair.version), Some(i64::MAX));
+}
+
+#[test]
 fn a_key_is_changed_twice_only_where_etcd_allows_it() {
     let write = |value: Option<&str>| {
         Operation::Put(Put {

@@ -364,6 +364,9 @@ pub(crate) fn load_within(mut reader: impl Read, max_bytes: u64) -> io::Result<L
             Content::Head(..) => {}
         }
     }
+    if !builder.is_consistent() {
+        return Err(io::Error::other("invalid snapshot: its revisions are inconsistent"));
+    }
 
     let machine = StoreMachine {
         store: builder.finish(),

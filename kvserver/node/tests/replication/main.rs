@@ -5,5 +5,6 @@ mod executed_requests;
 mod history;
 mod leases;
 mod messages;
+mod snapshots;
 mod users;
 mod watchers;

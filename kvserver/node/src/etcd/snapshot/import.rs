@@ -133,5 +133,5 @@ fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
     let mut store = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     store.add(keys.into_iter().map(|(key, versions)| KeyHistory { key, versions }).collect());
     store.set_auth(users::read(database)?);
-    Some(store)
+    if store.is_consistent() { Some(store) } else { None }
 }
