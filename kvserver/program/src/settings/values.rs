@@ -10,6 +10,11 @@ use std::str::FromStr;
 use std::time::Duration;
 use tracing_subscriber::filter::LevelFilter;
 
+/// The limit on durations, which keeps the arithmetic on timeouts from overflowing.
+const MAX_YEARS: u32 = 1_000;
+/// 365.25 days, as in `humantime`.
+const YEAR: Duration = Duration::from_secs(31_557_600);
+
 /// A server in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeEntry {
@@ -43,7 +48,16 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
         Kind::Addresses => is_list_of(text, is_address),
         Kind::Hosts => is_list_of(text, is_host),
         Kind::AddressOrOff => text == "off" || is_address(text),
-        Kind::Duration => parse_duration(text).is_some_and(|time| time >= Duration::from_millis(1)),
+        Kind::Duration => {
+            let time = parse_duration(text).unwrap_or_default();
+            ensure!(
+                time <= MAX_YEARS * YEAR,
+                "{} is `{}`; expected at most {MAX_YEARS} years",
+                setting.name,
+                text.escape_debug()
+            );
+            time >= Duration::from_millis(1)
+        }
         Kind::SizeOrOff if text == "off" => true,
         Kind::Size | Kind::SizeOrOff => parse_size(text).is_some_and(|bytes| bytes > 0),
         Kind::Number => text.parse::<u32>().is_ok_and(|number| number > 0),

@@ -344,6 +344,10 @@ fn inconsistent_settings_are_rejected() {
          (200ms, --raft-heartbeat); otherwise, a single late heartbeat starts an election\n"
     );
     assert_eq!(
+        run(&["--raft-heartbeat", "111111111111d"]),
+        "error: --raft-heartbeat: raft.heartbeat is `111111111111d`; expected at most 1000 years\n"
+    );
+    assert_eq!(
         run(&["--api-listen", "0.0.0.0:0"]),
         "error: api.listen is 0.0.0.0:0, which other machines can reach. They could read and \
          change every key. Use TLS (--security-auto, or `kv tls init`), or allow this with \
