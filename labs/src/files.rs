@@ -14,6 +14,12 @@ pub type Files = BTreeMap<String, Vec<u8>>;
 /// The folder that holds copies of the course, used to build modified versions.
 pub const COPIES_DIR: &str = ".copies";
 
+/// Returns whether a path goes up from a folder that does not exist, as in `new/..`. It cannot be
+/// read, but leads to existing files once that folder has been created.
+pub fn leaves_missing_folder(path: &Path) -> bool {
+    path.ancestors().any(|path| path.ends_with("..") && !path.exists())
+}
+
 /// Returns every file of a published starter, including those that the instructor has added: in a
 /// checkout, the files that git would commit; otherwise, everything except build output. For a
 /// course, use [`crate::kit_files::read`].

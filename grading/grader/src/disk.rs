@@ -5,6 +5,10 @@ use std::path::Path;
 
 /// Fails if an output folder has any entries. `advice` says what to do then.
 pub(crate) fn ensure_empty(folder: &Path, advice: &str) -> Result<(), CliError> {
+    if labs::files::leaves_missing_folder(folder) {
+        let folder = folder.display();
+        return Err(CliError::usage(format!("{folder} passes through a missing folder. {advice}")));
+    }
     if std::fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(CliError::usage(format!("{} is not empty. {advice}", folder.display())));
     }

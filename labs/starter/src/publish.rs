@@ -131,13 +131,12 @@ fn print_summary(arguments: &StarterArguments, file_count: usize) {
 /// Rejects a directory that is not empty.
 fn reject_nonempty(directory: &Path) -> Result<(), CliError> {
     let has_entries = std::fs::read_dir(directory).map(|mut entries| entries.next().is_some());
-    // Once its missing folder has been created, a path such as `new/..` leads to existing files.
-    let leaves_missing_folder =
-        directory.ancestors().any(|path| path.ends_with("..") && !path.exists());
     let message = match has_entries {
         Ok(false) => return Ok(()),
         Ok(true) => "is not empty and will not be overwritten".to_owned(),
-        Err(error) if error.kind() == ErrorKind::NotFound && !leaves_missing_folder => {
+        Err(error)
+            if error.kind() == ErrorKind::NotFound && !files::leaves_missing_folder(directory) =>
+        {
             return Ok(());
         }
         Err(error) => format!("cannot be used: {error}"),

@@ -190,9 +190,6 @@ fn select_faults(requested: &[Kind], folder: &Path, use_hosts: bool) -> Result<V
 /// Creates an empty directory for the run, and returns its path.
 fn create_run_folder(arguments: &Arguments) -> Result<PathBuf> {
     let folder = match &arguments.out {
-        Some(folder) if folder.read_dir().is_ok_and(|mut entries| entries.next().is_some()) => {
-            bail!("{} is not empty; choose a new directory", folder.display());
-        }
         Some(folder) => folder.clone(),
         None => {
             let target = raftlab_cargo::target_dir(raftlab_cargo::workspace_root())?;
@@ -205,7 +202,13 @@ fn create_run_folder(arguments: &Arguments) -> Result<PathBuf> {
         }
     };
     let result = fs::create_dir_all(&folder).and_then(|()| folder.canonicalize());
-    result.with_context(|| format!("cannot create {}", folder.display()))
+    let created = result.with_context(|| format!("cannot create {}", folder.display()))?;
+
+    // Check this last, because a path such as `new/..` cannot be read before it is created.
+    if created.read_dir()?.next().is_some() {
+        bail!("{} is not empty; choose a new directory", folder.display());
+    }
+    Ok(created)
 }
 
 fn print_report(report: &Report) {
