@@ -118,6 +118,11 @@ pub(super) fn harmful_effect(setting: &Setting) -> Option<Harm> {
     let words: Vec<&str> = setting.value.split_whitespace().collect();
     let flags: Vec<&str> = words.iter().map(|word| word.trim_start_matches("-C")).collect();
     if flags.contains(&"panic=abort") {
+        // Only Cargo can tell whether a `[target.…]` table applies to this machine.
+        if setting.name.starts_with("target.") {
+            let effect = "so if that target is this machine, a panic would abort all runs at once";
+            return Some(Harm::Minor(effect));
+        }
         Some(Harm::Fatal("so a panic in your code would abort all runs at once, without a report"))
     } else if flags.iter().any(|flag| disables_checks(flag)) {
         Some(Harm::Minor("so overflows and failed debug assertions in your code go unnoticed"))

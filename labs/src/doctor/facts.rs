@@ -126,10 +126,10 @@ impl Facts {
             settings: build_settings::find(root.unwrap_or_else(|| Path::new(".")), |name| {
                 std::env::var(name).ok()
             }),
-            git: version("git".as_ref()),
+            git: version(&mut Command::new("git")),
             python: root
                 .and_then(crate::python::interpreter)
-                .map(|words| version(words[0].as_ref())),
+                .map(|words| version(Command::new(&words[0]).args(&words[1..]))),
             location: location(&workspace),
             held_for_review: root.map(forbidden::held_for_review).unwrap_or_default(),
             not_graded: starter.as_ref().map(StarterTree::warnings).unwrap_or_default(),
@@ -166,12 +166,12 @@ fn terminal() -> Option<Terminal> {
 
 /// Returns the version of the program that `variable` names, or else of the program `name`.
 fn tool_version(variable: &str, name: &str) -> ToolVersion {
-    version(&std::env::var_os(variable).unwrap_or_else(|| name.into()))
+    version(&mut Command::new(std::env::var_os(variable).unwrap_or_else(|| name.into())))
 }
 
 /// Returns the first line of the program's `--version` output, or `None` if it is not installed.
-fn version(program: &std::ffi::OsStr) -> ToolVersion {
-    match raftlab_cargo::output(Command::new(program).arg("--version")) {
+fn version(program: &mut Command) -> ToolVersion {
+    match raftlab_cargo::output(program.arg("--version")) {
         Ok(text) => Some(Ok(text.lines().next().unwrap_or_default().trim().to_owned())),
         Err(Error::Start { source, .. }) if source.kind() == ErrorKind::NotFound => None,
         Err(error) => Some(Err(CliError::failed(error))),

@@ -390,3 +390,27 @@ fn a_python_starter_needs_a_recent_python() {
         assert!(lines.iter().any(|line| line.name == "python" && line.health == health));
     }
 }
+
+/// Cargo's home often has such flags for WebAssembly or a microcontroller.
+#[test]
+fn flags_for_one_target_are_only_a_warning() {
+    for target in ["wasm32-unknown-unknown", "cfg(target_os = \"none\")"] {
+        let settings = vec![setting(&format!("target.{target}.rustflags"), "-C panic=abort")];
+        let lines = diagnose(&Facts { settings, ..healthy_facts() });
+        assert_eq!(lines.iter().map(|line| line.health).max(), Some(Health::Warn), "{target}");
+    }
+}
+
+#[test]
+#[cfg(unix)]
+fn the_version_is_that_of_python_and_not_of_its_launcher() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let write = |path: &str, text: &str| crate::write_file(directory.path(), path, text);
+    write("Cargo.toml", "[workspace]\n");
+    write("python", "echo Python 3.99.1");
+    for core in ["sh python -S -B serve.py", "env sh python serve.py"] {
+        let output = doctor(directory.path(), &[(scenario::external::COMMAND_VAR, core)]);
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains("ok      Python 3.99.1."), "{core}: {text}");
+    }
+}
