@@ -14,6 +14,9 @@ use scenario::line::{Line, Listed, PlantedLine, RunLine};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+/// The rule that a planted violation breaks: Election Safety.
+const PLANTED_RULE: &str = "E6";
+
 /// Runs the command.
 pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     // Validate the arguments before a build that may take minutes.
@@ -69,7 +72,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         // already seen a failure report.
         let runs_everything = arguments.labs.is_empty() && arguments.seed.is_none();
         if passed && runs_everything && !arguments.no_plant {
-            show_planted(&selected)?;
+            show_planted(&selected, &rows)?;
         }
     }
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -353,13 +356,23 @@ fn describe_other_seeds(rows: &[Row], first: &RunLine) -> String {
 }
 
 /// Demonstrates that violations are detected: the test program plants one in a trace and checks
-/// that trace.
-fn show_planted(selected: &[Selection<'_>]) -> Result<(), CliError> {
-    let Some(selected) = selected.first() else { return Ok(()) };
-    let names: Vec<String> =
-        selected.scenarios.iter().map(|scenario| scenario.name.clone()).collect();
-    let PlantedLine { scenario, seed, planted, rule, report } =
-        selected.suite.binary.plant(&names)?;
+/// that trace. Prints nothing if no test has elected a leader, as in a course without Raft.
+fn show_planted(selected: &[Selection<'_>], rows: &[Row]) -> Result<(), CliError> {
+    let has_election = |row: &&Row| row.runs.iter().any(|run| run.rules.contains_key(PLANTED_RULE));
+    let candidates: Vec<&Listed> =
+        rows.iter().filter(has_election).map(|row| &row.scenario).collect();
+    for Selection { suite, scenarios } in selected {
+        let scenarios = scenarios.iter().filter(|scenario| candidates.contains(scenario));
+        let names: Vec<String> = scenarios.map(|scenario| scenario.name.clone()).collect();
+        if !names.is_empty() {
+            print_planted(suite.binary.plant(&names)?);
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn print_planted(PlantedLine { scenario, seed, planted, rule, report }: PlantedLine) {
     let intro = format!(
         "Would the tests have caught a bug? Here is a demonstration with a planted violation. In a \
          temporary copy of the trace of {scenario} (seed {seed}), {planted}. This breaks rule \
@@ -367,7 +380,6 @@ fn show_planted(selected: &[Selection<'_>]) -> Result<(), CliError> {
     );
     let outro = "That was only a demonstration: your code passed.";
     println!("\n{}\n\n{}\n\n{outro}", paragraph(&intro, "", ""), report.trim_end());
-    Ok(())
 }
 
 impl Binary {

@@ -299,12 +299,13 @@ fn scenarios(workspace: &Workspace) -> BTreeMap<String, BuiltScenario> {
     scenarios
 }
 
-/// Returns the latest modification time of any file under this folder, in milliseconds since the
+/// Returns the latest modification time of the sources under this folder, in milliseconds since the
 /// Unix epoch.
 fn last_modified_ms(folder: &Path) -> u64 {
     let entries =
         std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     entries
+        .filter(|path| path.is_dir() || crate::watch::is_source(path))
         .map(|path| if path.is_dir() { last_modified_ms(&path) } else { built_ms(&path) })
         .max()
         .unwrap_or(0)

@@ -108,16 +108,24 @@ impl Workspace {
             && self.root.join("kvserver/tests/simulation").is_dir()
     }
 
-    fn build_command_for_tests(&self, tests: &[String]) -> Result<Command, CliError> {
-        if !tests.is_empty() && tests.iter().all(|test| self.is_store_test(test)) {
-            return Ok(self.build_command_for([STORE_PACKAGE]));
-        }
-        let mut packages = self.packages(tests)?;
+    /// Like [`Workspace::packages`], with the store's package if one of its tests is named, and
+    /// without the extra parts unless they are named.
+    pub(crate) fn packages_to_build(&self, tests: &[String]) -> Result<Vec<String>, CliError> {
         if tests.is_empty() {
             let extra_parts = crate::extra_parts::find(&self.root);
+            let mut packages = self.packages(tests)?;
             packages.retain(|name| extra_parts.iter().all(|part| part.project() != Some(name)));
+            return Ok(packages);
         }
-        self.build_command_for_packages(&packages)
+
+        let (store_tests, lab_tests): (Vec<String>, Vec<String>) =
+            tests.iter().cloned().partition(|test| self.is_store_test(test));
+        let mut packages =
+            if lab_tests.is_empty() { Vec::new() } else { self.packages(&lab_tests)? };
+        if !store_tests.is_empty() {
+            packages.push(STORE_PACKAGE.to_owned());
+        }
+        Ok(packages)
     }
 
     fn build_command_for_packages(&self, packages: &[String]) -> Result<Command, CliError> {
@@ -131,17 +139,9 @@ impl Workspace {
 
     /// Returns the command that builds the test programs of these packages.
     pub fn build_command_for<'a>(&self, packages: impl IntoIterator<Item = &'a str>) -> Command {
-        let packages: Vec<&str> = packages.into_iter().collect();
-        let target = if packages == [STORE_PACKAGE] { STORE_TARGET } else { TARGET };
         let mut command = self.cargo();
-        command.args([
-            "test",
-            "--no-run",
-            "--test",
-            target,
-            "--message-format=json-render-diagnostics",
-        ]);
-        command.args(select_packages(packages)).stdin(Stdio::null());
+        command.args(["test", "--no-run", raftlab_cargo::JSON_MESSAGES]);
+        command.args(select_test_programs(packages)).stdin(Stdio::null());
         command
     }
 
@@ -173,7 +173,7 @@ impl Workspace {
             return Ok(vec![program.with_results(&self.results_directory())]);
         }
 
-        let mut command = self.build_command_for_tests(tests)?;
+        let mut command = self.build_command_for_packages(&self.packages_to_build(tests)?)?;
         let output = command
             .args(arguments)
             .stderr(Stdio::inherit())
@@ -263,6 +263,22 @@ pub fn directory(root: &Path) -> PathBuf {
 pub(crate) fn results_directory(target: &Path) -> PathBuf {
     let configured_dir = std::env::var_os(RESULTS_DIR_VAR).filter(|value| !value.is_empty());
     configured_dir.map_or_else(|| target.join("raftlab"), PathBuf::from)
+}
+
+/// Returns Cargo's options that select the test programs of these packages.
+pub(crate) fn select_test_programs<'a>(
+    packages: impl IntoIterator<Item = &'a str>,
+) -> Vec<&'a str> {
+    let packages: Vec<&str> = packages.into_iter().collect();
+    let mut options = Vec::new();
+    if packages != [STORE_PACKAGE] {
+        options.extend(["--test", TARGET]);
+    }
+    if packages.contains(&STORE_PACKAGE) {
+        options.extend(["--test", STORE_TARGET]);
+    }
+    options.extend(select_packages(packages));
+    options
 }
 
 /// Returns Cargo's options that select these packages, and support for the core if it is needed.

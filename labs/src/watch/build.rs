@@ -3,7 +3,7 @@
 use crate::cargo;
 use crate::error::CliError;
 use crate::graded::compile::CompileError;
-use crate::targets::{Binary, Workspace, select_packages};
+use crate::targets::{Binary, Workspace, select_test_programs};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
@@ -29,8 +29,9 @@ pub(crate) fn build(
     }
 
     let mut command = workspace.cargo();
-    command.args(["test", "--no-run", "--test", "labs", "--message-format=json", "--color=never"]);
-    command.args(select_packages(workspace.packages(tests)?.iter().map(String::as_str)));
+    command.args(["test", "--no-run", "--message-format=json", "--color=never"]);
+    command
+        .args(select_test_programs(workspace.packages_to_build(tests)?.iter().map(String::as_str)));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().map_err(cargo::spawn_error)?;
 
@@ -63,8 +64,10 @@ pub(crate) fn build(
 pub fn errors(messages: &str) -> String {
     let mut errors: Vec<CompileError> = Vec::new();
     for diagnostic in cargo::diagnostics(messages) {
-        // Skip an error without a location, which is just a summary of the others.
-        if diagnostic.level != "error" || diagnostic.spans.is_empty() {
+        // Skip the summary. Other errors have no location either, for example the linker's.
+        if !diagnostic.level.starts_with("error")
+            || diagnostic.message.starts_with("aborting due to")
+        {
             continue;
         }
         let location = diagnostic

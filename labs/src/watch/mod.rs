@@ -12,6 +12,7 @@ mod sources;
 pub use build::errors;
 pub use change::{Changes, TestResult, TestResults};
 pub use sources::Sources;
+pub(crate) use sources::is_source;
 
 use crate::cli::WatchArguments;
 use crate::error::CliError;
@@ -108,7 +109,9 @@ impl Watch {
             eprintln!("Building the tests.");
         }
         let show_status = |status: &str| eprintln!("  {status}");
-        let programs = match build::build(&self.workspace, &self.filters, show_status)? {
+        // The next save may also fix an error outside the code, such as a half-edited manifest.
+        let result = build::build(&self.workspace, &self.filters, show_status);
+        let programs = match result.unwrap_or_else(|error| Build::Failed(error.message)) {
             Build::Succeeded(programs) => programs,
             Build::Failed(errors) => {
                 println!("\n{errors}\n\nThe build failed, so no tests were run.");
@@ -164,8 +167,13 @@ impl Watch {
 
         match termination {
             Termination::Stopped => return Ok(None),
-            Termination::Crashed(message) => println!("\n{}", paragraph(&message, "", "")),
+            Termination::Crashed(message) => println!("\n{}", run::wrap_report(&message)),
             Termination::Finished => {}
+        }
+
+        // A test that a crash has interrupted has not passed, even if its first seeds have.
+        for row in rows.iter_mut().filter(|row| is_unfinished(row)) {
+            row.runs.clear();
         }
         Ok(Some(rows))
     }
@@ -192,7 +200,8 @@ impl Watch {
         match failures.first() {
             Some(failure) => self.print_failure(failure),
             None if passed == rows.len() => {
-                println!("\nFor your next task:\n  cargo labs progress")
+                self.last_report = None;
+                println!("\nFor your next task:\n  cargo labs progress");
             }
             None => {}
         }
@@ -231,11 +240,7 @@ struct Awaited {
 impl Awaited {
     /// Returns the test's name, once, when it has taken longer than [`SLOW_TEST`].
     fn take_slow_test<'a>(&mut self, rows: &'a [Row]) -> Option<&'a str> {
-        let is_running = |row: &Row| {
-            let seeds = if row.scenario.seeded { SEEDS } else { 1 };
-            row.failures().next().is_none() && (row.runs.len() as u64) < seeds
-        };
-        let row = rows.iter().position(is_running)?;
+        let row = rows.iter().position(is_unfinished)?;
         if row != self.row {
             *self = Awaited { row, since: Some(Instant::now()) };
         }
@@ -245,6 +250,12 @@ impl Awaited {
         self.since = None;
         Some(&rows[row].scenario.name)
     }
+}
+
+/// Returns whether a test has neither failed nor passed with all of its seeds.
+fn is_unfinished(row: &Row) -> bool {
+    let seeds = if row.scenario.seeded { SEEDS } else { 1 };
+    row.failures().next().is_none() && (row.runs.len() as u64) < seeds
 }
 
 fn result_of(row: &Row) -> TestResult {

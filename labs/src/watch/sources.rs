@@ -5,7 +5,6 @@
 //! system events, because they are not delivered in all of these setups.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -71,8 +70,11 @@ impl Sources {
     }
 }
 
-fn is_source_extension(extension: &OsStr) -> bool {
-    EXTENSIONS.iter().any(|known| extension == *known)
+/// Returns whether a file can affect the tests, unlike an editor's backups and hidden files.
+pub(crate) fn is_source(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let extension = path.extension().unwrap_or_default();
+    !name.starts_with('.') && EXTENSIONS.iter().any(|known| extension == *known)
 }
 
 /// Returns the current state of the sources under `root`.
@@ -84,14 +86,15 @@ fn stamps(root: &Path) -> Stamps {
             let path = entry.path();
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            let is_source = path.extension().is_some_and(is_source_extension);
             if name.starts_with('.') || IGNORED_DIRS.contains(&&*name) {
                 continue;
             }
             // Symbolic links to folders are not followed, because they may form a loop.
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 folders.push(path);
-            } else if is_source && let Ok(file) = std::fs::metadata(&path) {
+            } else if is_source(&path)
+                && let Ok(file) = std::fs::metadata(&path)
+            {
                 stamps.insert(path, Stamp { modified: file.modified().ok(), size: file.len() });
             }
         }

@@ -5,6 +5,8 @@ use labrpc::process::Process;
 use labs::files::Files;
 use labs::upgrade::kit_record::{self, KitRecord};
 use scenario::last_result::LastResult;
+use scenario::line::{Line, Listed};
+use serde_json::json;
 use std::fs;
 use std::io::BufRead;
 use std::os::unix::fs::PermissionsExt;
@@ -20,7 +22,12 @@ tests![
     results_are_saved,
     every_command_updates_the_record,
     submit_updates_the_record,
-    what_is_awaited_is_shown
+    what_is_awaited_is_shown,
+    a_violation_is_planted_only_in_a_test_with_an_election,
+    a_test_that_a_crash_interrupts_has_not_passed,
+    a_broken_manifest_is_a_failed_build,
+    only_sources_make_results_out_of_date,
+    tests_of_the_store_are_built_whenever_they_are_named
 ];
 
 /// A suite whose only test exceeds every timeout until the file `fast` exists.
@@ -47,12 +54,16 @@ pub(crate) fn slow_scenarios() -> Vec<scenario::Scenario> {
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The replacement for cargo: describes the workspace, and pretends to build it unless the source
-/// contains `broken`.
+/// contains `broken`. If [`add_program`] has added test programs, it reports those.
 const CARGO: &str = r#"#!/bin/sh
 case "$1" in
 locate-project) echo "$FAKE_ROOT/Cargo.toml" ;;
-metadata) echo '{"target_directory":"'"$FAKE_ROOT"'/target","packages":[{"name":"raft","targets":[{"name":"labs","kind":["test"]}]}]}' ;;
+metadata)
+    if [ -e "$FAKE_ROOT/broken.toml" ]; then echo "error: unclosed table" >&2; exit 101; fi
+    echo '{"target_directory":"'"$FAKE_ROOT"'/target","packages":[{"name":"raft","targets":[{"name":"labs","kind":["test"]}]}]}' ;;
 test)
+    echo "$*" > "$FAKE_ROOT/arguments"
+    if [ -e "$FAKE_ROOT/artifacts" ]; then exec cat "$FAKE_ROOT/artifacts"; fi
     echo "    Blocking waiting for file lock on build directory" >&2
     if grep -q broken "$FAKE_ROOT/src/a.rs"; then
         echo '{"reason":"compiler-message","message":{"level":"error","message":"no","rendered":"error: it is broken","spans":[{}]}}'
@@ -255,4 +266,113 @@ fn what_is_awaited_is_shown() {
     fs::write(root.join("fast"), "").expect("a file");
     fs::write(root.join("src/a.rs"), "fn vote() {} // again\n").expect("a file");
     wait_for("Waiting for you to save a file.\n");
+}
+
+/// Adds a package whose test program is a script with one scenario. Seed 0 passes and exercises
+/// `rule`, and then the script executes `ending`.
+fn add_program(root: &Path, package: &str, name: &'static str, rule: &str, ending: &str) {
+    let listed = json!(Listed::from(&scenario::Scenario { name, ..crate::suite::scenarios()[0] }));
+    let run = json!({"type": "run", "scenario": name, "seed": 0, "verdict": "pass",
+        "virtual_ns": 1, "rpcs": 1, "bytes": 1, "events": 1, "rules": {rule: 1}});
+    let planted = json!({"type": "planted", "scenario": name, "seed": 0, "rule": "E6",
+        "planted": "s2 also leads", "report": format!("Two leaders in {name}")});
+    // A message is recognised by its first field, which this puts in place.
+    let [run, planted] = [run, planted]
+        .map(|line| serde_json::from_value::<Line>(line).expect("a message").to_json());
+    let script = format!(
+        "#!/bin/sh\ncase $2 in\nlist) echo '{listed}' ;;\nrun) echo '{run}'; {ending} ;;\n\
+         plant) [ {rule} = E6 ] && echo '{planted}' ;;\nesac\n"
+    );
+
+    let folder = root.join(package);
+    let program = folder.join("program");
+    let artifact = json!({"target": {"name": "labs", "kind": ["test"]}, "executable": program,
+        "manifest_path": folder.join("Cargo.toml")});
+    let earlier = fs::read_to_string(root.join("artifacts")).unwrap_or_default();
+    let files = Files::from([
+        (format!("{package}/program"), script.into()),
+        (format!("{package}/tests/labs/main.rs"), Vec::new()),
+        ("artifacts".to_owned(), format!("{earlier}{artifact}\n").into()),
+    ]);
+    labs::files::write(&files, root).expect("the folder is writable");
+    fs::set_permissions(program, fs::Permissions::from_mode(0o755)).expect("a file");
+}
+
+/// The ending of a test program that finishes normally.
+const FINISH: &str = r#"echo '{"type":"end","runs":1}'"#;
+
+fn a_violation_is_planted_only_in_a_test_with_an_election() {
+    let folder = workspace();
+    let root = folder.path();
+    for (package, test, rule, ending) in [
+        ("kvserver", "lab1_01", "K1", "The test passed.\n"),
+        (
+            "raft",
+            "lab2a_01",
+            "E6",
+            "in lab2a_01\n\nThat was only a demonstration: your code passed.\n",
+        ),
+    ] {
+        add_program(root, package, test, rule, FINISH);
+        let (code, output, errors) = crate::output_of(&mut labs(&["run"], root));
+        assert!(code == Some(0) && output.ends_with(ending), "{code:?}: {output}{errors}");
+    }
+}
+
+fn a_test_that_a_crash_interrupts_has_not_passed() {
+    for ending in ["exit 0", "kill -KILL $$"] {
+        let folder = workspace();
+        add_program(folder.path(), "raft", "lab2a_01", "E6", ending);
+        let output = Watch::start(folder.path(), "all").read_until("lab2a: ");
+        assert!(
+            output.contains("crashed") && output.ends_with(" 0 of 1 tests pass.\n"),
+            "{output}"
+        );
+    }
+}
+
+fn a_broken_manifest_is_a_failed_build() {
+    let folder = workspace();
+    let root = folder.path();
+    fs::write(root.join("src/a.rs"), "fn vote() {}\n").expect("a file");
+    fs::write(root.join("broken.toml"), "").expect("a file");
+    let watch = Watch::start(root, "all");
+    for _ in 0..2 {
+        assert!(watch.read_until("The build failed").contains("unclosed table"));
+        fs::remove_file(root.join("broken.toml")).expect("a file");
+        watch.read_until("lab2a: 3 of 3 tests pass.");
+        fs::write(root.join("broken.toml"), "").expect("a file");
+    }
+}
+
+fn only_sources_make_results_out_of_date() {
+    let folder = workspace();
+    let root = folder.path();
+    fs::write(root.join("src/a.rs"), "// region lab2a: vote\nfn vote() {}\n").expect("a file");
+    add_program(root, "raft", "lab2a_01", "E6", FINISH);
+    crate::output_of(&mut labs(&["run", "lab2a"], root));
+    let result = LastResult { scenario: "lab2a_01".to_owned(), failed: None, built_ms: 1 };
+    result.save(&root.join("traces")).expect("a file");
+
+    // No build would bring the results up to date with an editor's own files.
+    fs::create_dir_all(root.join("raft/src/core")).expect("a folder");
+    for (name, is_stale) in [(".a.rs.swp", false), ("a.rs~", false), ("a.rs", true)] {
+        fs::write(root.join("raft/src/core").join(name), "").expect("a file");
+        let (_, output, _) = crate::output_of(&mut labs(&["progress"], root));
+        assert_eq!(output.contains("out of date"), is_stale, "{name}: {output}");
+    }
+}
+
+fn tests_of_the_store_are_built_whenever_they_are_named() {
+    let folder = workspace();
+    let root = folder.path();
+    fs::create_dir_all(root.join("kvserver/tests/simulation")).expect("a folder");
+    for (command, has_labs) in [("run store_x lab2a", true), ("watch store_x", false)] {
+        // The suite has no such test, so both commands end after the build.
+        fs::write(root.join("src/a.rs"), "fn vote() {}\n").expect("a file");
+        crate::output_of(&mut labs(&Vec::from_iter(command.split(' ')), root));
+        let arguments = fs::read_to_string(root.join("arguments")).expect("cargo was started");
+        assert!(arguments.contains("--test simulation"), "{command}: {arguments}");
+        assert_eq!(arguments.contains("--test labs"), has_labs, "{command}: {arguments}");
+    }
 }

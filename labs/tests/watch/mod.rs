@@ -69,6 +69,9 @@ fn only_the_first_error_is_shown_in_full() {
     let text = errors(&long_list.join("\n"));
     assert!(text.ends_with("\nsrc/a.rs:9: wrong\nand 3 more errors"), "{text}");
     assert_eq!(errors(""), "");
+    for text in ["linker `cc` not found", "failed to write a.rmeta: No space left on device"] {
+        assert_eq!(errors(&message("error", 0, text)), format!("error: {text}\n in full"));
+    }
 }
 
 #[test]
