@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
-use labs::cli::{Format, ForwardedArguments};
+use labs::cli::Format;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 
@@ -104,11 +104,7 @@ pub enum Command {
     )]
     Page(PageArguments),
     /// Demonstrate on real servers how an unsafe membership change loses data.
-    #[command(
-        disable_help_flag = true,
-        after_help = "`cargo kit lesson --help` lists the lessons."
-    )]
-    Lesson(ForwardedArguments),
+    Lesson(labs::options::lesson::Arguments),
 }
 
 /// Options of `mutants`.

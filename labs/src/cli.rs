@@ -2,7 +2,7 @@
 
 use anyhow::{Context, anyhow};
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use std::ffi::OsString;
+use raftlab_options::{chaos, quiz, starter};
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 
@@ -99,23 +99,11 @@ pub enum Command {
     Step(StepArguments),
     /// Answer questions about your own code: what does it do next, and what if one line were
     /// different?
-    #[command(
-        disable_help_flag = true,
-        after_help = "Run `cargo labs quiz --help` for its options."
-    )]
-    Quiz(ForwardedArguments),
+    Quiz(quiz::Arguments),
     /// Find a small bug planted in a copy of your own code.
-    #[command(
-        disable_help_flag = true,
-        after_help = "Run `cargo labs hunt --help` for its options."
-    )]
-    Hunt(ForwardedArguments),
+    Hunt(quiz::HuntArguments),
     /// Run a cluster of real servers under faults, and check that it loses no data.
-    #[command(
-        disable_help_flag = true,
-        after_help = "Run `cargo labs chaos --help` for its options."
-    )]
-    Chaos(ForwardedArguments),
+    Chaos(chaos::Arguments),
     /// Create a crate for your own protocol, with a working example, a rule and a test.
     #[command(after_help = "Example:\n  cargo labs new gossip")]
     New(NewArguments),
@@ -134,15 +122,11 @@ pub enum Command {
     AddTests(AddTestsArguments),
     /// Create the repository that students start from: this workspace, with stubs in place of the
     /// solution.
-    #[command(
-        disable_help_flag = true,
-        after_help = "Run `cargo labs starter --help` for its options."
-    )]
-    Starter(ForwardedArguments),
+    Starter(starter::StarterArguments),
     /// Check that the starter's stubs compile and fail, and that the solution passes once it is
     /// restored.
-    #[command(disable_help_flag = true, hide = true)]
-    CheckStarter(ForwardedArguments),
+    #[command(hide = true)]
+    CheckStarter(starter::CheckArguments),
 }
 
 /// Arguments of `progress`.
@@ -430,15 +414,6 @@ pub struct DoctorArguments {
     /// Build the test program first, to find out which sources of nondeterminism it controls.
     #[arg(long)]
     pub build: bool,
-}
-
-/// Arguments of `starter`, `check-starter`, `quiz`, `hunt` and `chaos`, which are parsed by
-/// separate programs.
-#[derive(Debug, Args)]
-pub struct ForwardedArguments {
-    /// See `--help`.
-    #[arg(value_name = "OPTION", trailing_var_arg = true, allow_hyphen_values = true)]
-    pub arguments: Vec<OsString>,
 }
 
 /// Arguments of `upgrade`.

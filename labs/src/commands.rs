@@ -45,7 +45,6 @@ pub fn run(command: Command, matches: &ArgMatches) -> Result<ExitCode, CliError>
         Command::Doctor(arguments) => doctor::main(&arguments),
         Command::Upgrade(arguments) => upgrade::main(&arguments),
         Command::AddTests(arguments) => add_tests::main(&arguments),
-        Command::Starter(arguments) => starter::main("starter", &arguments),
-        Command::CheckStarter(arguments) => starter::main("check-starter", &arguments),
+        Command::Starter(_) | Command::CheckStarter(_) => starter::main(),
     }
 }

@@ -26,6 +26,11 @@ pub(crate) const NEED_RUST: [&str; 6] =
 /// The template of the help text. The groups come after the usage line.
 const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}{after-help}\n\nOptions:\n{options}";
 
+/// Returns the name of the requested command, without parsing its options.
+pub fn command_name() -> String {
+    std::env::args_os().nth(1).unwrap_or_default().to_string_lossy().into_owned()
+}
+
 /// Parses the command line. Exits the process on a usage error or a request for help.
 pub fn parse(command: Command) -> (Cli, ArgMatches) {
     let matches = command.get_matches();

@@ -51,3 +51,5 @@ pub mod table;
 pub mod targets;
 pub mod upgrade;
 pub mod watch;
+
+pub use raftlab_options as options;

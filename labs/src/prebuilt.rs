@@ -13,14 +13,13 @@ use std::process::ExitCode;
 /// Runs the program. `version` is that of its wheel.
 pub fn main(version: &'static str) -> ExitCode {
     commands::exit_with(|| {
-        let (cli, matches) = help::parse(help::command_for(Layout::Prebuilt).version(version));
-        if let Some(name) = matches.subcommand_name()
-            && help::NEED_RUST.contains(&name)
-        {
+        let name = help::command_name();
+        if help::NEED_RUST.contains(&name.as_str()) {
             return Err(CliError::usage(format!(
                 "`labs {name}` is not available: it compiles Rust, which this course does not use"
             )));
         }
+        let (cli, matches) = help::parse(help::command_for(Layout::Prebuilt).version(version));
         let current_dir = env::current_dir().context("cannot read the current directory")?;
         check_starter(raftlab_cargo::workspace_of(&current_dir), &cli.command, version)?;
         if external::command().is_none() {

@@ -175,7 +175,7 @@ kv-simulation:
 kv-http: kv-cluster kv-store kvclient labrpc raftlab-types
 raftlab-operator: kv-cluster labrpc raftlab-types
 raftlab-kvserver: kv-cluster kv-http kv-node labrpc raftlab-types tracecheck-schema raftlab-table
-raftlab-lesson: chaos raft raftlab-kvserver
+raftlab-lesson: chaos raft raftlab-kvserver raftlab-options
 raftlab-kv: kv-cluster kv-load kv-store kvclient labrpc raftlab-types raftlab-table
 adversary: labrpc labrpc-sim raftlab-types scenario tracecheck-judge
 protocol: labrpc raftlab-tokio tracecheck tracecheck-rules
@@ -187,12 +187,13 @@ raft-external: labrpc labrpc-sim raft scenario
 raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raft-external raft-tables raftlab-types scenario tracecheck
 kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-tables raft-wal scenario tracecheck
 scenario: raftlab-tokio raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose labrpc-sim
-labs: scenario tracecheck labrpc raftlab-table
+labs: scenario tracecheck labrpc raftlab-options raftlab-table
 mutants: labs
 quiz: labs mutants scenario tracecheck
 kv-workload: kv-cluster kv-store labrpc raftlab-tokio
-chaos: kv-workload kv-cluster kv-store kvclient labrpc raftlab-types tracecheck
+chaos: kv-workload kv-cluster kv-store kvclient labrpc raftlab-options raftlab-types tracecheck
 launch:
+raftlab-options:
 raftlab-cargo:
 testkit:
 raftlab-table:

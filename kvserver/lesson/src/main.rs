@@ -6,31 +6,12 @@
 
 use anyhow::{Context, bail};
 use chaos::{Lesson, Outcome, run_lesson};
-use clap::{Parser, ValueEnum};
+use clap::Parser;
+use raftlab_options::lesson::{Arguments, LessonName};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
-
-/// Demonstrate on real servers that omitting a step of a membership change loses data, and that the
-/// full procedure does not
-#[derive(Debug, Parser)]
-#[command(name = "cargo kit lesson", bin_name = "cargo kit lesson", version)]
-struct Arguments {
-    /// The step to omit
-    lesson: LessonName,
-    /// New directory for disks, logs and traces [default: target/raftlab/lesson, emptied each time]
-    #[arg(long, value_name = "FOLDER")]
-    out: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum LessonName {
-    /// Joint consensus: two leaders commit at the same index
-    NoJoint,
-    /// Catching up: new servers vote before they have the log
-    EarlyVote,
-}
 
 fn main() -> ExitCode {
     match run(&Arguments::parse()) {

@@ -26,21 +26,22 @@ fn main() -> ExitCode {
     let package = arguments.next().unwrap_or_default();
     let package = package.to_str().unwrap_or_default();
     let subcommand = arguments.peek().and_then(|first| first.to_str()).unwrap_or_default();
-
-    let Programs { program, extra_programs } = match subcommand_programs(package, subcommand) {
-        Some(programs) => {
-            // The subcommand is the program itself, so it is not passed on.
-            arguments.next();
-            programs
-        }
-        None => package_programs(package, subcommand),
-    };
-    if program == "chaos"
+    if (package, subcommand) == ("labs", "chaos")
         && let Some(reason) = chaos_refusal(raftlab_cargo::workspace_root())
     {
         eprintln!("error: cannot run chaos: {reason}");
         return ExitCode::from(2);
     }
+
+    let Programs { program, extra_programs } = match subcommand_programs(package, subcommand) {
+        // The package's own program has the help of all its subcommands.
+        Some(programs) if !asks_for_help() => {
+            // The subcommand is the program itself, so it is not passed on.
+            arguments.next();
+            programs
+        }
+        _ => package_programs(package, subcommand),
+    };
 
     let result = match build(program, extra_programs) {
         Ok(Some(messages)) => run(&messages, program, extra_programs, arguments),
@@ -54,6 +55,11 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn asks_for_help() -> bool {
+    let mut options = env::args_os().take_while(|argument| argument != "--");
+    options.any(|option| option == "-h" || option == "--help")
 }
 
 /// Returns why `cargo labs chaos` cannot run in the workspace at `root`, if it cannot.
@@ -132,7 +138,9 @@ fn build(program: &str, extra_programs: &[&str]) -> io::Result<Option<String>> {
     for line in stderr.split(b'\n') {
         let line = line?;
         // Hide the only line that cargo prints if everything is up to date.
-        if !String::from_utf8_lossy(&line).contains("Finished") {
+        let text = String::from_utf8_lossy(&line);
+        let is_last_line = text.contains("Finished") && text.contains(" target(s) in ");
+        if !is_last_line {
             io::stderr().write_all(&[&line[..], b"\n"].concat())?;
         }
     }

@@ -1,7 +1,7 @@
 //! Asks the questions in the terminal.
 
 use crate::changed::MutatedProgram;
-use crate::cli::Arguments;
+use crate::cli::{self, Arguments};
 use crate::maker::QuestionGenerator;
 use crate::question::Question;
 use crate::script_question;
@@ -41,7 +41,7 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
         return script_question::main(arguments, script.as_deref());
     }
     let workspace = Workspace::current()?;
-    let seed = arguments.seed();
+    let seed = cli::seed(arguments);
     let part = arguments.part.as_str();
     let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
 

@@ -2,7 +2,7 @@
 //! of it behave differently. Unlike a multiple-choice answer, this cannot be guessed.
 
 use crate::changed::{MutatedProgram, UNCHANGED, with_change};
-use crate::cli::Arguments;
+use crate::cli::{self, Arguments};
 use crate::fork::{Fork, describe_state};
 use crate::maker::QuestionGenerator;
 use crate::played::{ForkOutcomes, ReplayedRun};
@@ -50,7 +50,7 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
 
     let question_file =
         sharing::copy_directory(&workspace.root, "mutants")?.join(format!("script-{part}.json"));
-    let mut generator = QuestionGenerator::new(program, part, arguments.seed())?;
+    let mut generator = QuestionGenerator::new(program, part, cli::seed(arguments))?;
     generator.with_scripts = true;
     if script.is_none() && !arguments.reveal {
         return ask(&mut generator, part, &question_file);

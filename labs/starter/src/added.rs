@@ -1,32 +1,18 @@
 //! Files that only the starter contains: README, AGENTS.md, and settings for clippy, editors,
 //! containers and CI. Settings that exist in the course's own tree are copied from there.
 
-use clap::ValueEnum;
 use labs::files::Files;
 use labs::student_files::Part;
 use raftlab_cargo::Layout;
 
-/// How much AGENTS.md permits coding assistants to do. Each level includes the previous ones.
-/// Nothing enforces it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Assistants {
-    /// Answer with questions and references.
-    Question,
-    /// Also explain the paper, Rust, reports and traces.
-    #[default]
-    Explain,
-    /// Also describe in words what is wrong with the student's code.
-    Review,
-}
+pub use labs::options::starter::Assistants;
 
-impl Assistants {
-    /// Returns the corresponding section of AGENTS.md.
-    fn text(self) -> &'static str {
-        match self {
-            Assistants::Question => include_str!("added/assistants/question.md"),
-            Assistants::Explain => include_str!("added/assistants/explain.md"),
-            Assistants::Review => include_str!("added/assistants/review.md"),
-        }
+/// Returns the section of AGENTS.md that says what coding assistants may do.
+fn permissions(assistants: Assistants) -> &'static str {
+    match assistants {
+        Assistants::Question => include_str!("added/assistants/question.md"),
+        Assistants::Explain => include_str!("added/assistants/explain.md"),
+        Assistants::Review => include_str!("added/assistants/review.md"),
     }
 }
 
@@ -60,7 +46,8 @@ pub(crate) fn add(
     let lists: Vec<String> =
         parts.iter().map(|part| list_files(part, solved.contains(&part.lab))).collect();
     let fill = |text: &str| text.replace("@FILES@", &lists.join("\n"));
-    let agents = include_str!("added/AGENTS.md").replace("@ASKED@", assistants.text().trim_end());
+    let agents =
+        include_str!("added/AGENTS.md").replace("@ASKED@", permissions(assistants).trim_end());
     for (path, text) in SETTINGS.into_iter().chain([("AGENTS.md", agents.as_str())]) {
         files.entry(path.to_owned()).or_insert_with(|| fill(text).into_bytes());
     }

@@ -1,11 +1,8 @@
 //! The two commands with their options and help texts.
 
-use crate::Style;
-use crate::added::Assistants;
-use anyhow::anyhow;
-use clap::{Args, Parser, Subcommand};
-use std::num::NonZeroU64;
-use std::path::PathBuf;
+use clap::{Parser, Subcommand};
+
+pub use labs::options::starter::{CheckArguments, StarterArguments};
 
 /// Create and check the repository that students start from.
 #[derive(Debug, Parser)]
@@ -20,62 +17,8 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Create the repository that students start from: this workspace, with stubs instead of the
-    /// solution. If labs/course.toml exists, it sets the parts, points and deadlines.
-    #[command(after_help = "Examples:\n  cargo labs starter --out ../starter\n  \
-                      cargo labs starter --out ../starter --through lab2b --solved lab1 --vendor\n  \
-                      cargo labs starter --out ../starter --style open")]
+    /// solution.
     Starter(StarterArguments),
     /// Check that the starter compiles, that its stubs fail, and that it passes with the solution.
     CheckStarter(CheckArguments),
-}
-
-/// Options of `starter`.
-#[derive(Debug, Args)]
-pub struct StarterArguments {
-    /// Output directory; must be empty or not yet exist.
-    #[arg(long, value_name = "DIR")]
-    pub out: PathBuf,
-    /// Include only the parts up to this one, such as lab2b; students get the others with
-    /// `cargo labs upgrade`.
-    #[arg(long, value_name = "PART")]
-    pub through: Option<String>,
-    /// Include the solutions to all parts up to this one, such as lab2a. Lab 0 counts separately:
-    /// write lab0b,lab2a for both.
-    #[arg(long, value_name = "PART")]
-    pub solved: Option<String>,
-    /// How much of the Raft core to provide: function stubs, only the interface, or function stubs
-    /// in Python [default: as in
-    /// labs/course.toml, or guided].
-    #[arg(long, value_enum)]
-    pub style: Option<Style>,
-    /// Include all dependencies, so that students can build offline.
-    #[arg(long)]
-    pub vendor: bool,
-    /// Include the programs as a wheel, so that students need only Python. For a course that
-    /// consists of lab 2; implies --style python, and needs maturin.
-    #[arg(long, conflicts_with = "vendor")]
-    pub prebuilt: bool,
-    /// Build the secret tests that `cargo grade publish` wrote to this file into the wheel.
-    #[arg(long, value_name = "FILE", requires = "prebuilt")]
-    pub add_tests: Option<PathBuf>,
-    /// How much AGENTS.md permits coding assistants to do; nothing enforces it.
-    #[arg(long, value_enum, default_value_t)]
-    pub assistants: Assistants,
-}
-
-/// Options of `check-starter`.
-#[derive(Debug, Args)]
-pub struct CheckArguments {
-    /// Which starter to check: the guided one, part by part, or another one with a complete core.
-    #[arg(long, value_enum, default_value_t)]
-    pub style: Style,
-    /// Number of seeds that the solution must pass at every step.
-    #[arg(long, value_name = "N", value_parser = parse_seed_count, default_value = "3")]
-    pub seeds: NonZeroU64,
-}
-
-fn parse_seed_count(text: &str) -> anyhow::Result<NonZeroU64> {
-    text.parse().map_err(|_| {
-        anyhow!("the number of seeds must be a whole number of at least 1, for example --seeds 10")
-    })
 }

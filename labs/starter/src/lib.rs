@@ -23,7 +23,6 @@ mod vendor;
 mod wheel;
 
 use anyhow::{anyhow, bail};
-use clap::ValueEnum;
 use course::Course;
 use labs::files::Files;
 use labs::student_files::{self, Part, StudentFiles};
@@ -31,6 +30,8 @@ use mutants::regions::{self, Region};
 use raftlab_cargo::Layout;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+
+pub use labs::options::starter::Style;
 
 /// Inserted above the stubs of a student's file.
 pub const ALLOW_IN_FILE: &str =
@@ -46,18 +47,6 @@ pub const ALLOW_IN_CRATE: &str = "// Stubs leave much of this crate unused.
 pub const WARN_IN_CRATE: &str = "// Warns about functions that make runs unrepeatable or survive a simulated crash. clippy.toml gives the reasons.
 #![warn(clippy::disallowed_methods)]
 ";
-
-/// How much of Raft's core students get.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Style {
-    /// Functions to implement, each with a description.
-    #[default]
-    Guided,
-    /// Only the interface; students design the core.
-    Open,
-    /// The functions of the guided style, in Python.
-    Python,
-}
 
 /// What an instructor gives to students.
 #[derive(Clone, Copy, Debug)]

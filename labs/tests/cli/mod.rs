@@ -205,3 +205,51 @@ fn every_part_is_found_in_exactly_one_package() {
     assert_eq!(scenario::packages_with_part(root, "lab2"), ["raft"]);
     assert_eq!(scenario::packages_with_part(root, "lab6a"), ["kvserver"]);
 }
+
+/// The other programs take minutes to build.
+#[test]
+fn help_lists_the_options_of_the_other_programs() {
+    for (name, option) in [
+        ("starter", "--through"),
+        ("check-starter", "--seeds"),
+        ("quiz", "--count"),
+        ("hunt", "--folder"),
+        ("chaos", "--faults"),
+    ] {
+        for words in [["labs", name, "--help"], ["labs", name, "-h"], ["labs", "help", name]] {
+            let help = labs::help::command().try_get_matches_from(words).expect_err("help");
+            let help = help.to_string();
+            let usage = format!("Usage: cargo labs {name} ");
+            assert!(help.contains(&usage) && help.contains(option), "{words:?}: {help}");
+        }
+    }
+}
+
+#[test]
+#[cfg(unix)]
+fn a_request_for_help_builds_only_the_main_program() {
+    use std::os::unix::fs::PermissionsExt;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let cargo = directory.path().join("cargo");
+    let script = "#!/bin/sh\necho \"State::Finished $*\" >&2; exit 1";
+    crate::write_file(directory.path(), "cargo", script);
+    std::fs::set_permissions(&cargo, PermissionsExt::from_mode(0o755)).expect("a file");
+    for (arguments, expected) in [
+        ("labs quiz --help", "labs"),
+        ("labs hunt lab2a -h", "labs"),
+        ("labs chaos --help", "labs"),
+        ("grading lesson -h", "kit"),
+        ("labs quiz lab2a", "quiz"),
+        ("labs hunt -- -h", "hunt"),
+    ] {
+        let mut launch = Command::new(testkit::built_program("launch"));
+        let output = launch.args(arguments.split(' ')).env("CARGO", &cargo).output();
+        let output = output.expect("the program starts");
+        // The script's line also shows that only Cargo's own `Finished` is hidden.
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            stderr.contains(&format!("auto --bin {expected} --manifest")),
+            "{arguments}: {stderr}"
+        );
+    }
+}

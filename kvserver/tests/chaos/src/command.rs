@@ -5,6 +5,7 @@ use chaos::{
     Finding, Kind, Plan, Report, RunError, check_fault_supported, check_hosts_supported, draw, play,
 };
 use clap::{Parser, ValueEnum};
+use raftlab_options::chaos::{Arguments, NetworkMode};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -12,67 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Run real servers under process, disk and network faults, and check that no data is lost.
-#[derive(Debug, Parser)]
-#[command(
-    name = "cargo labs chaos",
-    bin_name = "cargo labs chaos",
-    version,
-    after_help = "Examples:\n  cargo labs chaos\n  cargo labs chaos --seed 7 --for 2m --faults \
-                  kill,cut\n  cargo labs chaos --faults lost-disk,lost-majority\n\nExit codes: 0 \
-                  all checks passed; 1 a check failed; 2 the command could not run; 3 a check was \
-                  inconclusive."
-)]
-struct Arguments {
-    /// Seed that determines the faults, their times and the affected servers.
-    #[arg(long, value_name = "S", default_value_t = 1)]
-    seed: u64,
-    /// How long the clients run.
-    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_run_time)]
-    time: Duration,
-    /// Number of servers, from 3 to 9.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=9))]
-    servers: u8,
-    /// Number of clients.
-    #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=1000))]
-    clients: u32,
-    /// Total operations per second across all clients.
-    #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=10000))]
-    rate: u32,
-    /// Comma-separated fault kinds [default: all that this machine supports, except lost-majority]
-    #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
-    faults: Vec<Kind>,
-    /// Network between the servers [default: hosts, if this machine supports it]
-    #[arg(long, value_name = "NETWORK")]
-    network: Option<NetworkMode>,
-    /// New directory for the run's files [default: target/raftlab/chaos/SEED, emptied for each
-    /// run].
-    #[arg(long, value_name = "FOLDER")]
-    out: Option<PathBuf>,
-    /// Keep traces, logs and data directories even if all checks passed.
-    #[arg(long)]
-    keep: bool,
-    /// Server binary to run instead of this workspace's `kvserver`.
-    #[arg(long, value_name = "FILE", hide = true)]
-    program: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum NetworkMode {
-    /// Each server runs in its own network namespace, where packets can be lost
-    Hosts,
-    /// All servers run on this machine, and this program relays their traffic
-    Proxies,
-}
-
 /// Longer runs are not traced, because their traces would fill the disk and the checker's memory.
 const MAX_TRACED_TIME: Duration = Duration::from_secs(60);
-
-fn parse_run_time(text: &str) -> Result<Duration> {
-    let time =
-        humantime::parse_duration(text).ok().filter(|time| (5..=86_400).contains(&time.as_secs()));
-    time.context("invalid duration; expected 5s to 24h, for example 30s or 10m")
-}
 
 pub(crate) fn main() -> ExitCode {
     match run(&Arguments::parse()) {

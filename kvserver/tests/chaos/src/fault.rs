@@ -3,71 +3,24 @@
 //! Invariant: the same seed, duration, number of servers and fault kinds give the same schedule.
 //! The only thing that varies between runs is which server is the leader at a given moment.
 
-use clap::ValueEnum;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use std::fmt;
 use std::time::Duration;
 
-/// A kind of fault. These descriptions appear in `--help`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]
-pub enum Kind {
-    /// Kill a server's process and restart it; sometimes all of them at once.
-    Kill,
-    /// Remove a server's host from the network without closing its connections, and bring it back
-    /// later.
-    Vanish,
-    /// Pause a server's process, and resume it later.
-    Pause,
-    /// Partition servers from the rest of the cluster, or two servers from each other.
-    Cut,
-    /// Drop all messages from one server while it can still receive, or the reverse.
-    OneWay,
-    /// Delay messages, with some jitter.
-    Delay,
-    /// Drop packets, which TCP retransmits with backoff.
-    Loss,
-    /// Limit a server's network bandwidth.
-    SlowLine,
-    /// Limit a server's disk writes per second.
-    SlowDisk,
-    /// Fill a server's disk.
-    FullDisk,
-    /// Restart a server with a skewed clock.
-    Clock,
-    /// Restart the servers one at a time, as in a rolling upgrade.
-    Rolling,
-    /// Remove a server from the cluster, and add it again.
-    Members,
-    /// Erase the disks of a minority of the servers. Those servers restart with empty disks, and
-    /// are then replaced by new ones.
-    LostDisk,
-    /// Start a copy of a server's data directory while the original is running. Half of the time,
-    /// use a disk clone, which cannot detect that it is a copy.
-    CopiedFolder,
-    /// Roll a server's disk back to an older state, and then replace the server.
-    OutdatedCopy,
-    /// Damage a server's newest snapshot, and replace the server if it cannot start without it.
-    DamagedSnapshot,
-    /// As the last fault, erase the disks of a majority of the servers. The cluster is unavailable
-    /// until it is recovered from a surviving server's data. Not enabled by default.
-    LostMajority,
-}
+pub use raftlab_options::chaos::Kind;
 
-impl Kind {
-    /// Picks a duration in milliseconds for this kind of fault, given the number of servers.
-    fn random_duration_ms(self, servers: u8, random: &mut Pcg64Mcg) -> u64 {
-        match self {
-            Kind::Kill | Kind::Clock => random.random_range(100..2_500),
-            Kind::Pause => random.random_range(200..3_000),
-            Kind::Rolling => u64::from(servers) * ROLLING_STEP_MS,
-            Kind::LostDisk | Kind::CopiedFolder | Kind::DamagedSnapshot => {
-                random.random_range(2_000..4_000)
-            }
-            Kind::OutdatedCopy => random.random_range(3_000..6_000),
-            Kind::LostMajority => random.random_range(4_000..7_000),
-            _ => random.random_range(800..4_000),
+/// Picks a duration in milliseconds for this kind of fault, given the number of servers.
+fn random_duration_ms(kind: Kind, servers: u8, random: &mut Pcg64Mcg) -> u64 {
+    match kind {
+        Kind::Kill | Kind::Clock => random.random_range(100..2_500),
+        Kind::Pause => random.random_range(200..3_000),
+        Kind::Rolling => u64::from(servers) * ROLLING_STEP_MS,
+        Kind::LostDisk | Kind::CopiedFolder | Kind::DamagedSnapshot => {
+            random.random_range(2_000..4_000)
         }
+        Kind::OutdatedCopy => random.random_range(3_000..6_000),
+        Kind::LostMajority => random.random_range(4_000..7_000),
+        _ => random.random_range(800..4_000),
     }
 }
 
@@ -77,12 +30,6 @@ pub(crate) const ROLLING_STEP_MS: u64 = 1_500;
 const WARM_UP_MS: u64 = 1_000;
 /// Quiet period before the majority loses its disks, during which every server can recover.
 const RECOVERY_MS: u64 = 3_000;
-
-impl fmt::Display for Kind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.to_possible_value().expect("no kind is hidden").get_name())
-    }
-}
 
 /// The target of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,7 +73,7 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
     let mut random = Pcg64Mcg::seed_from_u64(seed);
     let mut end_ms = time.saturating_sub(cool_down(time)).as_millis() as u64;
     let last_fault = kinds.contains(&Kind::LostMajority).then(|| {
-        let duration_ms = Kind::LostMajority.random_duration_ms(servers, &mut random);
+        let duration_ms = random_duration_ms(Kind::LostMajority, servers, &mut random);
         let at_ms = end_ms.saturating_sub(duration_ms).max(WARM_UP_MS);
         end_ms = at_ms.saturating_sub(RECOVERY_MS);
         let target = Target::Server(random.random_range(0..servers));
@@ -144,7 +91,7 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
             remaining_kinds.clone_from(&kinds);
         }
         let kind = remaining_kinds.swap_remove(random.random_range(0..remaining_kinds.len()));
-        let duration_ms = kind.random_duration_ms(servers, &mut random);
+        let duration_ms = random_duration_ms(kind, servers, &mut random);
         let hits_leader = random.random_range(0..2) == 0;
         let target = if hits_leader {
             Target::Leader
@@ -170,6 +117,7 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::ValueEnum;
 
     #[test]
     fn each_kind_parses_from_its_printed_name() {
