@@ -1,7 +1,7 @@
 //! Asks the questions in the terminal.
 
 use crate::changed::{MutatedProgram, rust_part};
-use crate::cli::Arguments;
+use crate::cli::{self, Arguments};
 use crate::maker::QuestionGenerator;
 use crate::question::Question;
 use crate::script_question;
@@ -37,7 +37,7 @@ struct Tally {
 /// Returns an error if the code cannot be built or run.
 pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
-    let seed = arguments.seed();
+    let seed = cli::seed(arguments);
     let part = arguments.part.as_str();
     let is_core = rust_part(&workspace, part)?.is_core();
 

@@ -83,6 +83,10 @@ fn writes_a_list_for_mail_merge() {
     assert!(
         run_pages(folder.path(), &[]).contains("pages is not empty. Choose a different folder")
     );
+    for out in ["new/..", "new/../pages"] {
+        let output = run_pages(folder.path(), &["--out", out]);
+        assert!(output.contains("passes through a missing folder"), "{output}");
+    }
 }
 
 /// Returns the page that is attached to the first of these Canvas submissions.
