@@ -82,7 +82,11 @@ pub fn main(arguments: &ApartArguments) -> Result<ExitCode, CliError> {
         };
         let edited = sources.apply(edits).map_err(CliError::usage)?;
         let is_edited = |part: &str| edited.keys().any(|path| student_files.owns(part, path));
-        Ok((id.to_string(), compare(&suites[0], is_edited, arguments)?))
+        let comparisons = compare(&suites[0], is_edited, arguments).map_err(|error| CliError {
+            message: format!("cannot compare {id}: {}", error.message),
+            ..error
+        })?;
+        Ok((id.to_string(), comparisons))
     };
     let mut totals = Totals::default();
     let bar = parallel::progress_bar(changes.len(), "mutants and variants");
@@ -136,7 +140,5 @@ fn run(binary: &Binary, names: Vec<String>, seed: u64) -> Result<Vec<RunLine>, C
     let binary = binary.with_variable("RAFTLAB_TRACE_DIR", &folder.path().to_string_lossy());
     let traces = Traces::Failing { hashes: true };
     let request = Request { names, seeds: Seeds::Only(seed), jobs: 1, traces };
-    let mut lines = Vec::new();
-    binary.run_within(&request, Some(TIMEOUT), |line| lines.push(line))?;
-    Ok(lines)
+    attempt::run_to_end(&binary, &request, Some(TIMEOUT))
 }

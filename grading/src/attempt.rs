@@ -209,6 +209,26 @@ pub(crate) fn run_one(
     Ok(ScenarioResult { finding: Some(aborted_finding(scenario, seeds_tried, observation)), runs })
 }
 
+/// Returns the results of all requested runs. `timeout` limits each run.
+///
+/// # Errors
+/// Returns an error if the program crashes or times out, because some results are then missing.
+pub fn run_to_end(
+    binary: &Binary,
+    request: &Request,
+    timeout: Option<Duration>,
+) -> Result<Vec<RunLine>, CliError> {
+    let mut lines = Vec::new();
+    match binary.run_within(request, timeout, |line| lines.push(line))? {
+        Termination::Finished => Ok(lines),
+        Termination::Crashed(message) => Err(CliError::failed(message)),
+        Termination::Stopped => Err(CliError::failed(format!(
+            "a run gave no verdict within {} s",
+            timeout.unwrap_or_default().as_secs()
+        ))),
+    }
+}
+
 /// Returns the finding for a run, unless it passed.
 pub(crate) fn failure(line: RunLine) -> Option<Finding> {
     if line.verdict == RunVerdict::Pass {

@@ -208,12 +208,20 @@ pub struct TrialResult {
 }
 
 /// Runs the built program and measures how long it takes.
+///
+/// # Errors
+/// Returns an error if the program has no scenarios, because it would pass without any run.
 pub fn run_trial(
     Build { outcome, duration_ms: build_ms }: Build,
     run: impl FnOnce(&[Suite]) -> Result<Attempt, CliError>,
 ) -> Result<TrialResult, CliError> {
     let started_at = Instant::now();
     let (attempt, compiler_output) = match outcome {
+        BuildOutcome::Suites(suites) if scenario_names(&suites).is_empty() => {
+            return Err(CliError::usage(
+                "no scenario is selected, so nothing was run; check the names given with --scenario",
+            ));
+        }
         BuildOutcome::Suites(suites) => (run(&suites)?, None),
         BuildOutcome::CompileError(errors) => (Attempt::default(), Some(errors)),
     };

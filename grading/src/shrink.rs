@@ -107,8 +107,8 @@ fn shrink_mutant(
 ) -> Result<ShrinkResult, CliError> {
     let suites = match bench.build_edited(job, &mutant.package, &mutant.edits)?.outcome {
         BuildOutcome::Suites(suites) => suites,
-        BuildOutcome::CompileError(_) => {
-            return Ok(ShrinkResult::skipped(mutant, "it does not compile".to_owned()));
+        BuildOutcome::CompileError(errors) => {
+            return Err(CliError::failed(format!("{} does not compile:\n{errors}", mutant.id)));
         }
     };
     let Some(FailingRun { suite, scenario, seed, .. }) =

@@ -4,7 +4,7 @@
 //! Only the workload runs. The scenarios with a fixed story were written for known bugs, so they
 //! would prove nothing.
 
-use crate::attempt::failure;
+use crate::attempt;
 use crate::bench::Course;
 use crate::cli::StoreMutantsArguments;
 use crate::corpus;
@@ -104,13 +104,9 @@ fn first_failure(suites: &[Suite], seeds: Seeds) -> Result<Option<Finding>, CliE
         jobs: default_jobs(),
         traces: Traces::Never,
     };
-    let mut finding = None;
+    let mut lines = Vec::new();
     for suite in suites {
-        suite.binary.run_within(&request, None, |line| {
-            if finding.is_none() {
-                finding = failure(line);
-            }
-        })?;
+        lines.extend(attempt::run_to_end(&suite.binary, &request, None)?);
     }
-    Ok(finding)
+    Ok(lines.into_iter().find_map(attempt::failure))
 }

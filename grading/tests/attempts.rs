@@ -3,10 +3,12 @@
 
 use anyhow::bail;
 use grading::attempt::{self, Attempt, Limits};
+use grading::bench::{self, Build};
 use grading::json_lines::{Finding, Luck, Observation, SkippedRuns};
 use grading::luck;
 use labs::run::Suite;
-use labs::targets::Binary;
+use labs::targets::{Binary, Request, Seeds, Traces};
+use mutants::tree::BuildOutcome;
 use scenario::{Ending, Expectation, Run, Scenario};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -22,6 +24,7 @@ fn main() -> ExitCode {
             "sufficient_findings_skip_the_remaining_runs",
             sufficient_findings_skip_the_remaining_runs,
         ),
+        test("missing_runs_are_an_error", missing_runs_are_an_error),
         test("the_total_time_limit_applies", the_total_time_limit_applies),
         test("every_set_of_seeds_must_catch_a_mutant", every_set_of_seeds_must_catch_a_mutant),
     ];
@@ -130,6 +133,29 @@ fn a_crash_or_hang_does_not_affect_other_scenarios() -> anyhow::Result<()> {
     };
     assert!(message.contains("right after lab2a_02_dies with seed 1"), "{message}");
     assert_eq!(findings[2].observation, Observation::NotJudged("no verdict within 3 s".to_owned()));
+    Ok(())
+}
+
+fn missing_runs_are_an_error() -> anyhow::Result<()> {
+    let Suite { binary, .. } = suite();
+    let run = |name: &str, timeout: Option<Duration>| {
+        let names = vec![name.to_owned()];
+        let request = Request { names, seeds: Seeds::UpTo(3), jobs: 1, traces: Traces::Never };
+        attempt::run_to_end(&binary, &request, timeout).map(|lines| lines.len()).ok()
+    };
+    let trial_without_scenarios = |suites: Vec<Suite>| {
+        let build = Build { outcome: BuildOutcome::Suites(suites), duration_ms: 0 };
+        let trial = bench::run_trial(build, |suites| attempt::run(suites, 1, Limits::new(1, 1)));
+        trial.map(|trial| trial.attempt.findings.len()).ok()
+    };
+    let results = [
+        run("lab2a_01_passes", None),
+        run("lab2a_02_dies", Some(Duration::from_secs(60))),
+        run("lab2a_04_hangs", Some(Duration::from_millis(200))),
+        trial_without_scenarios(vec![]),
+        trial_without_scenarios(vec![Suite { scenarios: vec![], ..suite() }]),
+    ];
+    assert_eq!(results, [Some(3), None, None, None, None]);
     Ok(())
 }
 
