@@ -11,6 +11,8 @@ use labs::many_seeds::soak::{FORMAT_VERSION, Report};
 use std::collections::BTreeMap;
 use std::path::Path;
 
+const LINES_COMMAND: &str = "cargo kit … --format json";
+
 /// Adds the lines that `cargo kit mutants` or `cargo kit variants` printed with `--format json`.
 ///
 /// # Errors
@@ -37,6 +39,11 @@ pub fn lines(
             Line::Variant(line) => importer.add_variant(&line, all_results)?,
             Line::End { .. } => {}
         }
+    }
+
+    // A command that fails before its first result leaves such a file.
+    if importer.mutants.is_empty() && importer.variants.is_empty() {
+        return Err(wrong_format_error(file, LINES_COMMAND, "it has no results"));
     }
     Ok(())
 }
@@ -120,7 +127,7 @@ impl Importer<'_> {
 
     fn error(&self, reason: &str) -> CliError {
         let reason = format!("line {}: {reason}", self.line_number);
-        wrong_format_error(self.file, "cargo kit … --format json", &reason)
+        wrong_format_error(self.file, LINES_COMMAND, &reason)
     }
 }
 

@@ -218,6 +218,8 @@ fn unrelated_files_are_rejected() {
         Header { command: "cargo kit variants --scenario lab2a".to_owned(), ..header() };
     for (text, expected) in [
         ("nonsense".to_owned(), "line 1: expected"),
+        (String::new(), "it has no results"),
+        (json_lines([Line::Matrix(header())]), "it has no results"),
         (
             json_lines([Line::Variant(variant(VariantVerdict::Passed))]),
             "line 1: missing header line before the results",
