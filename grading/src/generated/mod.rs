@@ -33,12 +33,15 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let sources = Sources::read(&course.workspace.root, &course.files)?;
     let selected = sources.generate(|mutant| is_selected(mutant, &arguments.only))?;
-    if selected.is_empty() {
-        return Err(CliError::usage(format!(
-            "no function or part is named {}; expected a part such as lab2a or a function such as \
-             Core::on_vote",
-            arguments.only.join(" or ")
-        )));
+    for filter in &arguments.only {
+        // Many lines have no mutants, so it is enough that one of several does.
+        let may_be_empty = filter.contains(".rs:") && !selected.is_empty();
+        if !may_be_empty && !selected.iter().any(|mutant| mutant.matches(filter)) {
+            return Err(CliError::usage(format!(
+                "`{filter}` selects no mutants; expected a part such as lab2a or a function such \
+                 as Core::on_vote"
+            )));
+        }
     }
     let explanations = Explanations::load(&course.files)?;
 

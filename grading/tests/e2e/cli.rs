@@ -14,6 +14,14 @@ fn kit(arguments: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
+fn every_page_to_follow_must_exist() {
+    for others in [&[][..], &["--only", "labs/book/src/glossary.md"]] {
+        let (code, output) = kit(&[&["book", "--follow", "--only", "labs/bok"], others].concat());
+        assert!(code == Some(1) && output.contains("starts with `labs/bok`"), "{output}");
+    }
+}
+
+#[test]
 fn errors_are_one_sentence() {
     for (arguments, expected) in [
         (
@@ -42,6 +50,11 @@ fn errors_are_one_sentence() {
         (
             &["reports", "--check", "--only", "03"],
             "create it with `cargo kit reports --only 03-any-log-wins`",
+        ),
+        (&["generated", "--only", "on_vote", "--only", "lab2z"], "`lab2z` selects no mutants"),
+        (
+            &["generated", "--only", "log.rs:1", "--only", "on_voet", "--only", "lab2a"],
+            "`on_voet` selects no mutants",
         ),
         (&["mutant"], "a similar subcommand exists: 'mutants'"),
     ] {

@@ -97,13 +97,18 @@ fn selected_pages(files: &Files, arguments: &BookArguments) -> anyhow::Result<Ve
     let first_chapter = pages.iter().position(|path| path.starts_with(STUDENTS_DIR));
     pages.insert(first_chapter.unwrap_or(1), STARTER_README.to_owned());
 
+    for prefix in &arguments.only {
+        ensure!(
+            pages.iter().any(|path| path.starts_with(prefix)),
+            "no page's path starts with `{prefix}`; pass a path such as --only {INSTRUCTORS_DIR}"
+        );
+    }
     if !arguments.only.is_empty() {
         pages.retain(|path| arguments.only.iter().any(|prefix| path.starts_with(prefix)));
     }
     if arguments.quick {
         pages.retain(|path| path == README);
     }
-    ensure!(!pages.is_empty(), "no page is selected; pass a path such as --only {INSTRUCTORS_DIR}");
     Ok(pages)
 }
 
