@@ -1,7 +1,7 @@
 //! The example trace of each rule, as a run.
 
 use scenario::{Ending, Run};
-use tracecheck::read::Reader;
+use trace_tools::read::Reader;
 use tracecheck_schema::{Event, Record};
 
 /// Returns the example for the rule at index `seed` in the catalogue.
