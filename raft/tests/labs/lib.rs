@@ -32,9 +32,9 @@ use std::process::ExitCode;
 
 /// Runs the tests that the command line selects.
 pub fn main() -> ExitCode {
-    // Some of the kit's tests start this program again with `--raftlab`, to run the scenarios.
+    // Some of the kit's tests start this program again, to run scenarios or students' scripts.
     #[cfg(test)]
-    if std::env::args().nth(1).is_none_or(|word| word != "--raftlab") {
+    if std::env::args().nth(1).is_none_or(|word| word != "--raftlab" && word != "mine_") {
         return scenario::main(&[], kit::tests());
     }
 
