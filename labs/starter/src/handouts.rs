@@ -89,7 +89,7 @@ fn select_passages(
         "starter" => Ok(true),
         "store" => Ok(course.is_none_or(|course| course.has_store)),
         "python" | "prebuilt" => Ok(!omitted.contains(&name)),
-        part if is_part(part) => Ok(!omitted.contains(&part)),
+        name if is_part(name) || RUST_CHAPTERS.contains(&name) => Ok(!omitted.contains(&name)),
         // Guessing could reveal a passage such as `<!-- with staff -->`.
         _ => bail!(
             "unknown name `{name}` in a passage's marker; expected a part, course, prebuilt, python \
