@@ -59,7 +59,7 @@ pub fn find_forbidden(path: &str, text: &str) -> Vec<Finding> {
 
     // The compiler skips a shebang line, in which a bracket or a quote could hide the other lines.
     let shebang = text.trim_start_matches('\u{feff}').strip_prefix("#!");
-    if shebang.is_some_and(|rest| !rest.trim_start().starts_with('[')) {
+    if shebang.is_some_and(|rest| !rest.trim_ascii_start().starts_with('[')) {
         let problem =
             "a first line that starts with `#!` keeps this file from being checked".into();
         return vec![Finding { line: 1, column: 1, problem, advice: "delete that line" }];

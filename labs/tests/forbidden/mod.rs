@@ -237,6 +237,7 @@ fn unusual_legitimate_code_is_accepted() {
 fn code_that_compiles_but_cannot_be_checked_is_held() {
     // The compiler skips such a first line, whatever it contains.
     assert_forbidden("#!/bin/x (\nuse std::fs;", "`#!`");
+    assert_forbidden("#!\u{a0}[\nuse std::fs;", "`#!`");
     assert_forbidden("\u{feff}#! /*\nuse std::fs; // */", "`#!`");
 }
 
