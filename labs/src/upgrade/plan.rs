@@ -144,6 +144,15 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
         }
         plan.changes.insert(path.clone(), new.files.get(path).cloned());
     }
+
+    // For the same reason, work that arrives from that repository is not recorded as a stub.
+    for (path, hash) in &mut record.files {
+        if upgrade.student_files.contains(path.as_str())
+            && let Some(stated) = new.record.files.get(path)
+        {
+            hash.clone_from(stated);
+        }
+    }
     if local.record != record {
         plan.changes.insert(kit_record::PATH.to_owned(), Some(record.to_text().into_bytes()));
     }

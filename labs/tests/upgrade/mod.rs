@@ -114,6 +114,11 @@ pub(crate) fn a_students_own_repository_is_not_recorded_as_the_kit() {
         let upgrade_plan = plan(&local, &pushed, &[]).expect("no solution was requested");
         assert!(upgrade_plan.changes.is_empty(), "{:?}", upgrade_plan.changes.keys());
     }
+
+    // On another machine the file is still a stub, and the work arrives with the upgrade.
+    let pushed = with_edits(&old, &[("a.rs", "mine")]);
+    let upgrade_plan = plan(&old, &pushed, &[]).expect("no solution was requested");
+    assert_eq!(Vec::from_iter(upgrade_plan.changes.keys()), ["a.rs"]);
 }
 
 pub(crate) fn solutions_replace_files_only_on_request() {
