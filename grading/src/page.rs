@@ -178,7 +178,7 @@ pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files
         let age = age(source, all_results, generated, files);
         let _ = writeln!(page, "| {check} | {count} of {total} | `{command}` | {age} |");
     }
-    page += &unmeasured_note(&results, files);
+    page += &unmeasured_row(&results, files);
     page += &exceptions(&results);
     page + &costs::section(mutants.into_iter()) + CONCLUSION
 }
@@ -301,8 +301,8 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
     figures
 }
 
-/// Returns a paragraph that says how many mutants and variants have no result, if there are any.
-fn unmeasured_note(results: &Results, files: &Files) -> String {
+/// Returns a row that says how many mutants and variants have no result, if there are any.
+fn unmeasured_row(results: &Results, files: &Files) -> String {
     let mutants = flatten_batches(&results.mutants).into_iter().map(|mutant| &mutant.id);
     let variants = flatten_batches(&results.variants).into_iter().map(|variant| &variant.id);
     let measured: BTreeSet<&String> = mutants.chain(variants).collect();
@@ -312,7 +312,9 @@ fn unmeasured_note(results: &Results, files: &Files) -> String {
     };
     match files.keys().filter(is_change).count().saturating_sub(measured.len()) {
         0 => String::new(),
-        count => format!("\nPlanted bugs and alternatives that have no result yet: {count}.\n"),
+        count => {
+            format!("| Planted bugs and alternatives that have no result yet | {count} | | |\n")
+        }
     }
 }
 

@@ -14,6 +14,17 @@ pub type Files = BTreeMap<String, Vec<u8>>;
 /// The folder that holds copies of the course, used to build modified versions.
 pub const COPIES_DIR: &str = ".copies";
 
+/// The extensions of files that affect the test build. Cargo.lock is excluded, because cargo itself
+/// writes it.
+const SOURCE_EXTENSIONS: [&str; 4] = ["rs", "py", "toml", "script"];
+
+/// Returns whether a file can affect the tests, unlike an editor's backups and hidden files.
+pub(crate) fn is_source(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let extension = path.extension().unwrap_or_default();
+    !name.starts_with('.') && SOURCE_EXTENSIONS.iter().any(|known| extension == *known)
+}
+
 /// Returns whether a path goes up from a folder that does not exist, as in `new/..`. It cannot be
 /// read, but leads to existing files once that folder has been created.
 pub fn leaves_missing_folder(path: &Path) -> bool {

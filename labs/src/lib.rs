@@ -40,6 +40,7 @@ pub mod run;
 pub mod sharing;
 pub mod shrink;
 pub mod signatures;
+pub mod source_text;
 pub mod starter;
 pub mod step;
 mod stubs;

@@ -7,8 +7,8 @@
 use crate::cli::ResetArguments;
 use crate::error::CliError;
 use crate::files::{self, Files};
-use crate::graded::source_text;
 use crate::progress::{is_stub, locate, marked_functions};
+use crate::source_text;
 use crate::submit::starter_tree::{StarterTree, find_in_history};
 use crate::targets::Workspace;
 use anyhow::{Context, bail, ensure};

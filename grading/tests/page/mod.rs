@@ -170,7 +170,7 @@ fn failures_and_survivors_are_listed() {
     let text = page::render(&results, &Summary::default(), &files());
     for part in [
         "| Planted bugs caught | 1 of 2 |",
-        "that have no result yet: ",
+        "that have no result yet | ",
         "| Correct alternatives accepted | 0 of 1 |",
         "- `02-longer-log-wins`: A voter compares logs by length only and ignores the last term. \
          **No scenario catches it.**",

@@ -237,8 +237,8 @@ fn a_bug_is_never_planted_in_an_existing_directory() {
 
 #[test]
 fn unsupported_parts_are_refused_before_anything_is_built() {
-    let hunt = env!("CARGO_BIN_EXE_hunt");
-    let quiz = env!("CARGO_BIN_EXE_quiz");
+    let hunt = &testkit::built_program("hunt");
+    let quiz = &testkit::built_program("quiz");
     for (program, arguments, expected) in [
         (hunt, "lab2b --reveal", "this needs Rust source"),
         (hunt, "lab9 --reveal", "available parts"),

@@ -2,8 +2,8 @@
 //! result.
 
 use super::find_forbidden;
-use crate::graded::source_text;
 use crate::layout::paragraph;
+use crate::source_text;
 use crate::student_files::StudentFiles;
 use std::path::Path;
 

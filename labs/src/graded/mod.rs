@@ -6,7 +6,6 @@
 pub mod compile;
 pub mod lints;
 pub mod search;
-pub mod source_text;
 
 use crate::error::CliError;
 use crate::files::Files;

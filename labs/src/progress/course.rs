@@ -305,7 +305,7 @@ fn last_modified_ms(folder: &Path) -> u64 {
     let entries =
         std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     entries
-        .filter(|path| path.is_dir() || crate::watch::is_source(path))
+        .filter(|path| path.is_dir() || crate::files::is_source(path))
         .map(|path| if path.is_dir() { last_modified_ms(&path) } else { built_ms(&path) })
         .max()
         .unwrap_or(0)

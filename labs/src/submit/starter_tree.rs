@@ -5,8 +5,9 @@
 
 use crate::files::{self, Files};
 use crate::git::{Git, in_checkout};
-use crate::graded::{self, source_text};
+use crate::graded;
 use crate::progress::list;
+use crate::source_text;
 use crate::student_files::{self, StudentFiles};
 use crate::upgrade::kit_record::{self, KitRecord};
 use anyhow::{Context, anyhow};

@@ -8,7 +8,7 @@
 //! checksums cargo maintains.
 
 use crate::files::Files;
-use crate::graded::source_text;
+use crate::source_text;
 use anyhow::{anyhow, bail};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -12,7 +12,6 @@ mod sources;
 pub use build::errors;
 pub use change::{Changes, TestResult, TestResults};
 pub use sources::Sources;
-pub(crate) use sources::is_source;
 
 use crate::cli::WatchArguments;
 use crate::error::CliError;

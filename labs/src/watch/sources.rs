@@ -4,15 +4,13 @@
 //! each time. This works in containers, on network drives and with every editor. Rejected: file
 //! system events, because they are not delivered in all of these setups.
 
+use crate::files::is_source;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 /// The polling interval.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
-/// The extensions of files that affect the test build. Cargo.lock is excluded, because cargo itself
-/// writes it.
-const EXTENSIONS: [&str; 4] = ["rs", "py", "toml", "script"];
 /// Folders that contain no sources of this workspace.
 const IGNORED_DIRS: [&str; 4] = ["target", "vendor", "node_modules", "site-packages"];
 
@@ -68,13 +66,6 @@ impl Sources {
             changed.map(|path| path.strip_prefix(&self.root).unwrap_or(path).display().to_string());
         names.collect::<BTreeSet<_>>().into_iter().collect()
     }
-}
-
-/// Returns whether a file can affect the tests, unlike an editor's backups and hidden files.
-pub(crate) fn is_source(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let extension = path.extension().unwrap_or_default();
-    !name.starts_with('.') && EXTENSIONS.iter().any(|known| extension == *known)
 }
 
 /// Returns the current state of the sources under `root`.

@@ -9,7 +9,7 @@ use super::flags::Flag;
 use super::matching::{Match, find_matches};
 use super::{lfs, names};
 use labs::files::Files;
-use labs::graded::source_text;
+use labs::source_text;
 use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

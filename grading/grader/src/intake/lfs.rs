@@ -6,7 +6,7 @@
 use super::collect::Collector;
 use super::submission::Submission;
 use super::{git_dir, unpack, walk};
-use labs::graded::source_text;
+use labs::source_text;
 use labs::student_files::StudentFiles;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,7 @@
 
 use super::collect::Candidate;
 use super::names;
-use labs::graded::source_text;
+use labs::source_text;
 use labs::student_files::{PYTHON_CORE, StudentFiles, project_of_file};
 
 /// The folders of a package that never contain student files.

@@ -7,7 +7,7 @@
 use crate::intake::ExtractedFiles;
 use crate::runner::kit::Kit;
 use labs::git::Git;
-use labs::graded::source_text;
+use labs::source_text;
 use labs::upgrade::kit_record::{self, KitRecord};
 use std::collections::BTreeSet;
 

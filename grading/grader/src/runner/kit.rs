@@ -38,6 +38,7 @@ const TOOL_PATHS: &[&str] = &[
     "labs/src/cargo.rs",
     "labs/src/forbidden/",
     "labs/src/graded/",
+    "labs/src/source_text.rs",
     "labs/src/points/result.rs",
     "labs/src/targets/",
 ];
