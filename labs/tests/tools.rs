@@ -23,6 +23,7 @@ fn main() -> std::process::ExitCode {
         upgrade::a_second_upgrade_changes_nothing,
         upgrade::a_lab_that_the_course_drops_keeps_its_package,
         upgrade::solutions_replace_files_only_on_request,
+        upgrade::a_released_solution_is_never_replaced_by_stubs,
         upgrade::the_kind_of_starter_changes_only_on_request,
         upgrade::missing_functions_are_reported,
         upgrade::a_student_gets_the_next_part_in_one_commit,

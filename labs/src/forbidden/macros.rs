@@ -93,7 +93,7 @@ fn check_attribute_strings(names: &Names, attribute: TokenStream, findings: &mut
     }
     for token in arguments.stream() {
         let TokenTree::Literal(literal) = token else { continue };
-        let code = literal.to_string().trim_matches(['"', 'r', '#']).to_owned();
+        let code = literal.to_string().trim_start_matches('r').trim_matches(['"', '#']).to_owned();
         let path: Vec<String> =
             code.split("::").map(|word| word.trim().trim_start_matches("r#").to_owned()).collect();
         names.check_all(&path, literal.span(), findings);

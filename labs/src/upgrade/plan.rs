@@ -95,7 +95,7 @@ struct Upgrade<'a> {
     student_files: BTreeSet<&'a str>,
     /// The files of the parts whose solution the student has requested.
     requested_files: BTreeSet<&'a str>,
-    /// The files of the parts whose solution the new starter releases.
+    /// The files of the parts whose solution the new starter releases, or no longer has.
     solution_files: BTreeSet<&'a str>,
 }
 
@@ -108,13 +108,17 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
     check_released(new, requested)?;
     let new_solutions: Vec<&String> =
         new.record.solved.iter().filter(|lab| !local.record.solved.contains(lab)).collect();
+    let mut solution_files = new.files_of(|lab| new_solutions.contains(&lab));
+    solution_files.extend(
+        local.files_of(|lab| local.record.solved.contains(lab) && !new.record.solved.contains(lab)),
+    );
     let upgrade = Upgrade {
         local,
         new,
         record: KitRecord::from_files(&new.files, new.record.solved.clone()),
         student_files: new.list.files().into_iter().chain(local.list.files()).collect(),
         requested_files: new.files_of(|lab| requested.contains(lab)),
-        solution_files: new.files_of(|lab| new_solutions.contains(&lab)),
+        solution_files,
     };
 
     // Decide on every file of the tree, the old kit and the new kit.
@@ -187,7 +191,7 @@ impl Upgrade<'_> {
         }
 
         // Write a student's file only if it is missing or unedited. Solutions are installed only on
-        // request, even in files that were never edited.
+        // request, even in files that were never edited, and are never taken away.
         let is_protected = self.is_edited(path) || self.solution_files.contains(path);
         if incoming.is_none() || (current.is_some() && is_protected) {
             return Decision::Keep;

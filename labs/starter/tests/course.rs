@@ -164,6 +164,17 @@ fn a_rubric_overrides_only_what_it_repeats() {
     assert_eq!(rubric.notes, [""; 0]);
 }
 
+#[test]
+fn a_rubric_warns_that_its_zone_does_not_move_the_courses_deadlines() {
+    for (zone, is_noted) in [("America/Los_Angeles", true), ("Asia/Tokyo", true), ("UTC", false)] {
+        let folder = tree_with(&[("rubric.toml", format!("zone = '{zone}'").as_bytes())]);
+        let path = folder.path().join("rubric.toml");
+        let rubric = course(DEADLINE).rubric_for(&kit_tests(), Some(&path)).expect("it is valid");
+        let has_note = rubric.notes.iter().any(|note| note.contains("`zone` has no effect"));
+        assert_eq!(has_note, is_noted, "{zone}: {:?}", rubric.notes);
+    }
+}
+
 /// A class keeps the tests on which it was first graded.
 #[test]
 fn a_course_can_name_a_test_that_an_older_class_lacks() {

@@ -121,6 +121,18 @@ pub(crate) fn a_students_own_repository_is_not_recorded_as_the_kit() {
     assert_eq!(Vec::from_iter(upgrade_plan.changes.keys()), ["a.rs"]);
 }
 
+pub(crate) fn a_released_solution_is_never_replaced_by_stubs() {
+    let solutions = [("a.rs", "solution"), ("b.rs", "solution")];
+    let local = starter(LIST_WITH_BOTH_PARTS, &["lab2a", "lab2b"], &solutions);
+    for (solved, a, expected) in
+        [(&[][..], "stub", &[][..]), (&["lab2a"], "better solution", &["a.rs: better solution"])]
+    {
+        let new = starter(LIST_WITH_BOTH_PARTS, solved, &[("a.rs", a), ("b.rs", "stub")]);
+        let upgrade_plan = plan(&local, &new, &[]).expect("no solution was requested");
+        assert_eq!(changes(&upgrade_plan), expected);
+    }
+}
+
 pub(crate) fn solutions_replace_files_only_on_request() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("b.rs", "stub")]);
     let new =

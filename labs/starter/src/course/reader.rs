@@ -132,7 +132,13 @@ impl<'a> Reader<'a> {
 
         // Read the time zone first. It applies to all deadlines, wherever it is in the file.
         if let Some(item) = table.get("zone") {
-            self.rubric.zone = Some(values::parse_zone(item)?);
+            let zone = Some(values::parse_zone(item)?);
+            if zone != self.rubric.zone && !self.rubric.deadlines.is_empty() {
+                let message = "`zone` has no effect on the deadlines of the course file. Set it \
+                               there, or repeat the deadlines here";
+                self.ineffective.push(invalid_value(item, message));
+            }
+            self.rubric.zone = zone;
         }
 
         for (key, item) in table {
