@@ -42,12 +42,13 @@ where
 }
 
 /// Reports the bug instead of the stub if a server wins before any vote has been requested.
-/// Students write `become_leader` after the functions that count votes.
+/// Students write the function that takes office after those that count votes. It is recognized by
+/// its instructions, because a starter in the open style must not name it.
 fn explain_early_win(run: Run) -> Run {
     let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending else { return run };
     let is_request =
         |record: &Record| matches!(record.event, Event::Send { kind: Kind::VoteRequest, .. });
-    if !stub.what.starts_with("lab2a: become_leader:")
+    if !stub.what.contains(": take office")
         || run.header.voters.len() < 2
         || run.records.iter().any(is_request)
     {
