@@ -4,10 +4,10 @@
 //! Messages and syncs take no time unless a row asks for that, and nothing is random. A cluster
 //! without a trace can be forked, so rows share the steps that they have in common.
 
+use crate::delays::SlowLink;
 use crate::endless::LastExchange;
 use crate::service::Service;
 use crate::set::{Members, Set, position};
-use crate::slow_link::SlowLink;
 use crate::trace::Trace;
 use labrpc::schema::Stamp;
 use raft::core::{

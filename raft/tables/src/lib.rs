@@ -16,6 +16,7 @@
 
 mod actions;
 mod cluster;
+mod delays;
 mod endless;
 mod exchanges;
 mod extremes;

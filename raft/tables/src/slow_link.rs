@@ -9,12 +9,11 @@
 //! more, for example to a probe or a heartbeat. Rejected: requiring it when all replies are late.
 
 use crate::cluster::{Cluster, Packet, Past};
+use crate::delays::{Delay, SlowReply};
 use crate::set::{S1, S2, S3, Set};
 use crate::{Part, Row, exchanges};
-use raft::core::{Config, Hard, Ms, Req, Role, Saved, Term};
-use raft::stepping::Message;
+use raft::core::{Config, Hard, Ms, Role, Saved, Term};
 use scenario::{ScenarioResult, unmet};
-use std::collections::VecDeque;
 
 /// Longer than a call's timeout, and shorter than any election timeout.
 pub(crate) const SLOW_MS: [Ms; 2] = [150, 250];
@@ -28,49 +27,6 @@ const MAX_RETRY_MS: Ms = 200;
 const MAX_REPLIES: usize = 1_000;
 
 const ALL: Set = Set::first(3);
-
-/// The replies that a slow link delays.
-#[derive(Clone, Copy, Default)]
-pub(crate) enum Delay {
-    #[default]
-    None,
-    All(Ms),
-    /// Only the replies of s3 to messages with entries or with bytes of a snapshot.
-    Data(Ms),
-}
-
-#[derive(Clone, Default)]
-pub(crate) struct SlowLink {
-    pub(crate) delay: Delay,
-    /// The replies on their way, oldest first.
-    pub(crate) replies: VecDeque<SlowReply>,
-}
-
-#[derive(Clone)]
-pub(crate) struct SlowReply {
-    pub(crate) arrives_at: Ms,
-    pub(crate) packet: Packet,
-}
-
-impl SlowLink {
-    /// Returns the time that this message takes, if the link delays it.
-    pub(crate) fn delay_of(&self, packet: &Packet) -> Option<Ms> {
-        let Message::Reply(req, _) = &packet.message else { return None };
-        match self.delay {
-            Delay::All(ms) => Some(ms),
-            Delay::Data(ms) if packet.from == S3 && carries_data(req) => Some(ms),
-            Delay::None | Delay::Data(_) => None,
-        }
-    }
-}
-
-fn carries_data(req: &Req) -> bool {
-    match req {
-        Req::Append(args) => !args.entries.is_empty(),
-        Req::Install(args) => !args.data.is_empty(),
-        _ => false,
-    }
-}
 
 impl Cluster {
     /// Holds a reply back for `ms`, during which its call times out.

@@ -5,9 +5,10 @@
 //! and in lab 4A because it is a new server.
 
 use crate::cluster::{Cluster, Packet, Past};
+use crate::delays::Delay;
 use crate::service::{Service, command};
 use crate::set::{Members, S1, S2, S3, Set};
-use crate::slow_link::{Delay, MAX_CATCH_UP_MS, SLOW_MS, VERY_SLOW_MS};
+use crate::slow_link::{MAX_CATCH_UP_MS, SLOW_MS, VERY_SLOW_MS};
 use crate::{Part, Row};
 use raft::core::{Config, Hard, Index, Log, Ms, Rep, Req, Role, Saved, Server, Snap, Timer};
 use raft::stepping::Message;
