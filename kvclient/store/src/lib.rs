@@ -53,11 +53,10 @@ pub use history::DEFAULT_HISTORY_BYTES;
 pub use keys::Keys;
 pub use record::Version;
 pub use request::{
-    Command, Compare, Delete, Field, LeaseId, Operand, Operation, Put, Read, Relation, Revision,
-    Txn,
+    Command, Compare, Delete, Field, LeaseId, MAX_OPERATIONS, Operand, Operation, Put, Read,
+    Relation, Revision, Txn,
 };
 pub use scan::{Hold, Scan};
 pub use snapshot::{Head, KeyHistory, Next, Snapshot, StoreBuilder};
 pub use store::Store;
-pub use validate::MAX_OPERATIONS;
 pub use waiting::Waiters;

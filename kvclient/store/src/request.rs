@@ -4,10 +4,14 @@
 //! added at the end.
 
 use crate::auth::AuthChange;
-use crate::{Bytes, Keys, MAX_OPERATIONS};
+use crate::{Bytes, Keys};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::cell::Cell;
+
+/// The maximum number of conditions in a transaction, and of operations in each of its branches. A
+/// nested transaction can use only the remainder of its parent's allowance.
+pub const MAX_OPERATIONS: usize = 128;
 
 /// The revision of the store, which increases with every write. An empty store has revision 1. It
 /// is signed because clients can send any number in a comparison.

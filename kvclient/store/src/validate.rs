@@ -1,12 +1,8 @@
 //! Checks everything about an operation that does not depend on the store's content: no key is
 //! empty, a transaction is not too large, and it does not change a key twice.
 
-use crate::{Bytes, CommandError, Delete, Keys, Operation, Txn};
+use crate::{Bytes, CommandError, Delete, Keys, MAX_OPERATIONS, Operation, Txn};
 use std::collections::BTreeSet;
-
-/// The maximum number of conditions in a transaction, and of operations in each of its branches. A
-/// nested transaction can use only the remainder of its parent's allowance.
-pub const MAX_OPERATIONS: usize = 128;
 
 impl Operation {
     /// Validates everything that does not depend on the store's content, in both branches of a
