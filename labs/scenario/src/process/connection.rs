@@ -71,7 +71,7 @@ pub(crate) fn connect(seed: u64) -> Option<RequestHandler> {
     PROCESS_COUNT.set(process_number);
     let seed = Stream::new(seed, &format!("process {process_number}")).draw(0..=u64::MAX);
     let mut connection = match with_short_path(socket, UnixStream::connect) {
-        Ok(stream) => Connection { stream, reader: Reader::default() },
+        Ok(stream) => Connection { stream, reader: Reader::new(frame::MAX_RESPONSE_BYTES) },
         Err(error) => give_up(format!("Cannot start a process for a server: {error}")),
     };
     // If the process is gone, the first request finds out why.

@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
 
-/// Maximum length of a frame in bytes. The largest frame in a correct run, a server's disk, is
-/// a few megabytes.
-const MAX_CONTENT_BYTES: usize = 64 << 20;
+/// Maximum length of a frame from a server's process, which is not trusted.
+pub(super) const MAX_RESPONSE_BYTES: usize = 64 << 20;
+/// Frames to the process are limited only by their length field, because one has the whole disk.
+pub(super) const MAX_REQUEST_BYTES: usize = u32::MAX as usize;
 /// Size of the length and kind fields, in bytes.
 const HEADER_BYTES: usize = 5;
 /// Number of bytes to read at once.
@@ -25,15 +26,12 @@ pub(super) const ENDED: u8 = 4;
 /// The only frame if no process could be started: the system's error message.
 pub(super) const NOT_STARTED: u8 = 5;
 
-/// Sends the concatenation of `pieces` as one frame. Returns an error if it is too long for the
-/// receiver.
+/// Sends the concatenation of `pieces` as one frame.
 pub(super) fn send(mut stream: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::Result<()> {
     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
-    if length > MAX_CONTENT_BYTES {
-        return Err(too_long_error());
-    }
+    let length_field = u32::try_from(length).map_err(|_| too_long_error(length))?;
     let mut frame = Vec::with_capacity(HEADER_BYTES + length);
-    frame.extend_from_slice(&(length as u32).to_le_bytes());
+    frame.extend_from_slice(&length_field.to_le_bytes());
     frame.push(kind);
     for piece in pieces {
         frame.extend_from_slice(piece);
@@ -41,11 +39,8 @@ pub(super) fn send(mut stream: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::R
     stream.write_all(&frame)
 }
 
-fn too_long_error() -> io::Error {
-    io::Error::new(
-        ErrorKind::InvalidData,
-        format!("the frame is longer than {MAX_CONTENT_BYTES} bytes"),
-    )
+fn too_long_error(length: usize) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, format!("a frame of {length} bytes is too long"))
 }
 
 /// Reads frames from a socket.
@@ -53,15 +48,15 @@ pub(super) struct Reader {
     /// Bytes received but not yet consumed.
     received: Vec<u8>,
     chunk: Box<[u8]>,
-}
-
-impl Default for Reader {
-    fn default() -> Reader {
-        Reader { received: Vec::new(), chunk: vec![0; CHUNK_BYTES].into_boxed_slice() }
-    }
+    /// Maximum length of a payload.
+    max_bytes: usize,
 }
 
 impl Reader {
+    pub(super) fn new(max_bytes: usize) -> Reader {
+        Reader { received: Vec::new(), chunk: vec![0; CHUNK_BYTES].into_boxed_slice(), max_bytes }
+    }
+
     /// Returns the kind and payload of the next frame.
     pub(super) fn next(&mut self, mut stream: &UnixStream) -> io::Result<(u8, Vec<u8>)> {
         loop {
@@ -69,8 +64,8 @@ impl Reader {
             if let Some((header, rest)) = self.received.split_first_chunk::<HEADER_BYTES>() {
                 let [length_bytes @ .., kind] = *header;
                 let length = u32::from_le_bytes(length_bytes) as usize;
-                if length > MAX_CONTENT_BYTES {
-                    return Err(too_long_error());
+                if length > self.max_bytes {
+                    return Err(too_long_error(length));
                 }
                 if let Some(content) = rest.get(..length) {
                     let frame = (kind, content.to_vec());

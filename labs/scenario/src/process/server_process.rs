@@ -117,7 +117,7 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
         }
     };
     // The first frame has the random seed (bytes 0 to 7) and the CPU to run on (bytes 8 to 15).
-    let mut reader = Reader::default();
+    let mut reader = Reader::new(frame::MAX_REQUEST_BYTES);
     let (_, begin_frame) = reader.next(stream)?;
     cpu::pin_to(usize::try_from(read_u64(&begin_frame, 8)).unwrap_or(usize::MAX));
     let limits = Limits { memory: guard::MAX_MEMORY, lock_wait: watchdog::lock_wait() };
@@ -188,9 +188,11 @@ fn termination_for(abort: Abort) -> Termination {
 /// Reports why this process ends, after any actions of the unfinished request.
 fn send_termination(termination: &Termination) -> std::io::Result<()> {
     let Some(client) = CLIENT.get() else { return Ok(()) };
-    if let Some(response) = program::interrupt() {
-        // If it is too long, the report lacks the last events.
-        let _ = frame::send(client, frame::RESPONSE, &[&response]);
+    // If the response is too long, the report lacks the last events.
+    if let Some(response) = program::interrupt()
+        && response.len() <= frame::MAX_RESPONSE_BYTES
+    {
+        frame::send(client, frame::RESPONSE, &[&response])?;
     }
     frame::send(client, frame::ENDED, &[&encode(termination)])
 }

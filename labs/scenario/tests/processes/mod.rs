@@ -16,6 +16,7 @@ tests! {
     only_the_steps_count_towards_the_cpu_limit,
     programs_give_the_same_traces,
     programs_cannot_act_for_others,
+    only_responses_are_limited_in_size,
     hostile::frames_can_arrive_in_pieces,
     hostile::invalid_responses_are_reported,
 }
@@ -160,4 +161,17 @@ fn programs_cannot_act_for_others() {
         crate::assert_contains(&run.cause.expect("it fails").sentence, text);
     }
     assert_eq!(runs("writes", "1", None, folder.path())[0].verdict, RunVerdict::Pass);
+}
+
+/// A server restarts from a disk of 65 MiB, but cannot write that much in a single turn.
+fn only_responses_are_limited_in_size() {
+    let folder = temp_dir();
+    let socket = folder.path().join("cores");
+    let _cores = cores(&socket);
+    let names = "fills_disk,floods_disk";
+    let arguments = ["--raftlab", "run", "--names", names, "--seed", "1", "--cores"];
+    let output = command(&arguments, &[ENVIRONMENT[0]], folder.path()).arg(&socket).output();
+    let runs = crate::reported_runs(&output.expect("the suite starts"));
+    assert_eq!(runs[0].verdict, RunVerdict::Pass, "{:?}", [&runs[0].cause, &runs[1].cause]);
+    crate::assert_contains(&runs[1].cause.as_ref().expect("it fails").sentence, "sent more data");
 }

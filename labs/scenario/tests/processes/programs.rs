@@ -14,6 +14,7 @@ use std::time::Duration;
 use tarpc::ServerError;
 use tokio::time::{sleep, timeout};
 
+const MIB: usize = 1 << 20;
 const SERVICE: &str = "log";
 const SERVERS: [Server; 2] = [Server(1), Server(2)];
 
@@ -34,6 +35,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         "writes",
         "moves_sleeps",
         "moves_calls",
+        "fills_disk",
+        "floods_disk",
     ];
     let scenario = |name| Scenario {
         name,
@@ -73,8 +76,17 @@ fn run(seed: u64) -> Run {
         }
         let count_tasks = || sim.tasks().get(&SERVERS[0].into()).map_or(0, |count| *count);
         let before = count_tasks();
+        if name == "fills_disk" {
+            // Its calls would make the first server discard old records.
+            sim.crash(SERVERS[1].into());
+            sim.sleep(Duration::from_secs(5)).await;
+        }
         first.call_async(&PERFORM, name.to_owned()).await;
         assert!(count_tasks() <= before + 10, "{before} tasks have become {}", count_tasks());
+        if name == "fills_disk" {
+            sim.crash(SERVERS[0].into());
+            start(SERVERS[0]);
+        }
         Ok(())
     };
     judged(setting, |_| {}, main)
@@ -101,6 +113,9 @@ impl Handler for Log {
 const START: Start<Environment, Server> = Start {
     name: "start",
     run: |node, peer| {
+        if node.host.disk().size() > MIB as u64 {
+            return node;
+        }
         println!("found {:?}", node.host.disk().read());
         (node.serve)(SERVICE, Rc::new(Log(node.clone())));
         for _ in 0..3 {
@@ -166,6 +181,13 @@ const PERFORM: AsyncFunction<Environment, String, ()> = AsyncFunction {
                     record(Event::Return { op: Op { client_id: 1, op_id: 1 }, outcome });
                 }
                 "writes" => std::fs::write("/dev/null", "state").expect("it cannot write"),
+                "fills_disk" => {
+                    for _ in 0..65 {
+                        node.host.disk().write(&vec![0; MIB]);
+                        node.host.disk().sync().await.expect("a simulated disk does not fail");
+                    }
+                }
+                "floods_disk" => drop(node.host.disk().write(&vec![0; 65 * MIB])),
                 "moves_sleeps" => start_and_move(|| sleep(Duration::from_secs(1))).await,
                 "moves_calls" => {
                     let request = Packet { from: SERVERS[0].into(), stamp: None, body: vec![0] };
