@@ -16,6 +16,9 @@ use tracecheck_schema::{Event, Server, Stamp, State};
 /// The prefix of a [`Setup`]. Requests to a core never start with this byte.
 pub(super) const SETUP_PREFIX: &[u8] = b"program ";
 
+/// What a report says about a guest that violates this protocol.
+pub(super) const INVALID_RESPONSE: &str = "sent an invalid response";
+
 /// Identifies a task. The proxy chooses odd numbers, and the guest even ones.
 pub(super) type TaskId = u64;
 /// The distance between the IDs that one side chooses, which keeps them all odd or all even.

@@ -16,6 +16,7 @@ mod host;
 mod message;
 mod proxy;
 mod tasks;
+mod waits;
 
 pub(super) use guest::{capture_print, interrupt, take_refused_call};
 
@@ -314,5 +315,5 @@ impl<P> Program<P> {
 }
 
 fn decode_result<R: DeserializeOwned>(bytes: &[u8]) -> R {
-    decode(bytes).unwrap_or_else(|_| reject(proxy::INVALID_RESPONSE))
+    decode(bytes).unwrap_or_else(|_| reject(message::INVALID_RESPONSE))
 }

@@ -8,9 +8,10 @@
 //! while that incarnation is alive.
 
 use super::message::{
-    self, Action, CallError, CallResult, Command, CompactEvent, ID_STEP, PROXY_ID_BASE, Request,
-    SETUP_PREFIX, Setup, TaskId, WaitId,
+    self, Action, CallResult, Command, CompactEvent, ID_STEP, INVALID_RESPONSE, PROXY_ID_BASE,
+    Request, SETUP_PREFIX, Setup, TaskId,
 };
+use super::waits::{WaitFuture, Waits};
 use super::{Environment, Programs, decode_result};
 use crate::process::{RequestHandler, reject};
 use labrpc::{Handler, LocalBoxFuture, Packet, encode};
@@ -18,22 +19,19 @@ use labrpc_sim::{ExternalNode, IdleTask};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Waker};
 use tarpc::ServerError;
-use tarpc::client::RpcError;
 use tracecheck_schema::{Event, KitEvent, Line, Node, Stamp, State, Trace, read_line};
-
-pub(super) const INVALID_RESPONSE: &str = "sent an invalid response";
 
 /// Returns whether an event that the guest reports has really happened.
 type Audit = Box<dyn FnMut(&Event) -> bool>;
 
 /// The scenario's handle. Dropping it drops the program.
-pub(super) struct Remote(Rc<Proxy>);
+pub(super) struct Remote {
+    proxy: Rc<Proxy>,
+}
 
 struct Proxy {
     node: ExternalNode,
@@ -43,9 +41,7 @@ struct Proxy {
     tasks: RefCell<BTreeMap<TaskId, Task>>,
     /// The last task ID that the proxy has chosen.
     last_task: Cell<TaskId>,
-    waits: RefCell<BTreeMap<WaitId, Wait>>,
-    /// The waits that have been woken since the last request.
-    woken: Arc<Mutex<Vec<WaitId>>>,
+    waits: Waits,
     /// The last observation, unless the guest has run since.
     observation: RefCell<Option<Observation>>,
     audit: RefCell<Audit>,
@@ -77,56 +73,6 @@ enum TurnScope {
     WokenTasks,
 }
 
-struct Wait {
-    future: WaitFuture,
-    relay: Arc<Relay>,
-}
-
-enum WaitFuture {
-    Sleep(LocalBoxFuture<'static, ()>),
-    Sync(LocalBoxFuture<'static, io::Result<()>>),
-    Call(LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>>),
-}
-
-impl Wait {
-    /// Polls the future. Only calls have a result.
-    fn poll(&mut self) -> Poll<Option<CallResult>> {
-        let waker = Waker::from(self.relay.clone());
-        let cx = &mut Context::from_waker(&waker);
-        let to_call_error = |error| match error {
-            RpcError::Server(error) => CallError(error),
-            other => CallError(ServerError::new(ErrorKind::Other, other.to_string())),
-        };
-        match &mut self.future {
-            WaitFuture::Sleep(sleep) => sleep.as_mut().poll(cx).map(|()| None),
-            WaitFuture::Sync(sync) => sync.as_mut().poll(cx).map(|_| None),
-            WaitFuture::Call(call) => call
-                .as_mut()
-                .poll(cx)
-                .map(|result| Some(result.map(message::pack).map_err(to_call_error))),
-        }
-    }
-}
-
-/// The waker of a wait. It notes the wait, and wakes the task that awaits it.
-struct Relay {
-    id: WaitId,
-    woken: Arc<Mutex<Vec<WaitId>>>,
-    task: Mutex<Option<Waker>>,
-}
-
-impl Wake for Relay {
-    fn wake(self: Arc<Self>) {
-        lock(&self.woken).push(self.id);
-        lock(&self.task).iter().for_each(Waker::wake_by_ref);
-    }
-}
-
-/// Wakers must be `Send`, although only one thread uses them.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Remote {
     /// Sends the node's initial state to a new process.
     pub(super) fn new(
@@ -144,18 +90,19 @@ impl Remote {
             last_written: node.last_written(),
         };
         transport(&[SETUP_PREFIX, &encode(&setup)].concat());
-        Remote(Rc::new(Proxy {
+
+        let proxy = Proxy {
             node,
             environment,
             transport: RefCell::new(transport),
             tasks: RefCell::default(),
             last_task: Cell::new(PROXY_ID_BASE),
-            waits: RefCell::default(),
-            woken: Arc::default(),
+            waits: Waits::default(),
             observation: RefCell::default(),
             audit: RefCell::new(Box::new(|_| true)),
             synced_bytes: Cell::new(0),
-        }))
+        };
+        Remote { proxy: Rc::new(proxy) }
     }
 
     /// Calls a function that must finish within one turn.
@@ -168,37 +115,34 @@ impl Remote {
     }
 
     pub(super) fn call_async(&self, function: &str, argument: Vec<u8>) -> RemoteTask {
-        let function = function.to_owned();
-        RemoteTask::new(&self.0, TurnScope::OneTask, |task| Command::Call {
-            task,
-            function,
-            argument,
-        })
+        let id = self.proxy.new_task_id();
+        let start = Command::Call { task: id, function: function.to_owned(), argument };
+        RemoteTask::new(&self.proxy, id, start, TurnScope::OneTask)
     }
 
     /// Calls a function that changes nothing, unless its result is cached.
     pub(super) fn observe(&self, function: &'static str) -> Rc<[u8]> {
-        let cached = self.0.observation.take();
+        let cached = self.proxy.observation.take();
         let result = match cached {
             Some(cached) if cached.function == function => cached.result,
             _ => self.call(function, Vec::new()).into(),
         };
-        self.0.observation.replace(Some(Observation { function, result: result.clone() }));
+        self.proxy.observation.replace(Some(Observation { function, result: result.clone() }));
         result
     }
 
     pub(super) fn audit(&self, audit: Audit) {
-        *self.0.audit.borrow_mut() = audit;
+        *self.proxy.audit.borrow_mut() = audit;
     }
 
     pub(super) fn synced_bytes(&self) -> u64 {
-        self.0.synced_bytes.get()
+        self.proxy.synced_bytes.get()
     }
 }
 
 impl Drop for Remote {
     fn drop(&mut self) {
-        self.0.run_destructor(Command::DropProgram);
+        self.proxy.run_destructor(Command::DropProgram);
     }
 }
 
@@ -212,10 +156,8 @@ pub(super) struct RemoteTask {
 }
 
 impl RemoteTask {
-    fn new(proxy: &Rc<Proxy>, scope: TurnScope, start: impl FnOnce(TaskId) -> Command) -> Self {
-        let id = proxy.last_task.get() + ID_STEP;
-        proxy.last_task.set(id);
-        RemoteTask { proxy: proxy.clone(), id, start: Some(start(id)), scope }
+    fn new(proxy: &Rc<Proxy>, id: TaskId, start: Command, scope: TurnScope) -> Self {
+        RemoteTask { proxy: proxy.clone(), id, start: Some(start), scope }
     }
 
     fn take_result(&self) -> Option<Vec<u8>> {
@@ -231,9 +173,11 @@ impl Future for RemoteTask {
     type Output = Vec<u8>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Vec<u8>> {
+        // The task may have finished in another task's turn.
         if let Some(result) = self.take_result() {
             return Poll::Ready(result);
         }
+
         let command = self.start.take().unwrap_or(Command::Poll(self.id));
         self.proxy.tasks.borrow_mut().insert(self.id, Task::Awaited(cx.waker().clone()));
         self.proxy.run_turn(command, self.scope);
@@ -261,12 +205,12 @@ impl Handler for RemoteHandler {
         &self,
         request: Packet<Vec<u8>>,
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>> {
-        let (service, request) = (self.service.to_owned(), message::pack(request));
-        let task = RemoteTask::new(&self.proxy, TurnScope::WokenTasks, |task| Command::Handle {
-            task,
-            service,
-            request,
-        });
+        let id = self.proxy.new_task_id();
+        let service = self.service.to_owned();
+        let start = Command::Handle { task: id, service, request: message::pack(request) };
+        let task = RemoteTask::new(&self.proxy, id, start, TurnScope::WokenTasks);
+
+        // The guest must not choose the sender of its response.
         let from = self.proxy.id();
         Box::pin(async move {
             let response = decode_result::<CallResult>(&task.await).map_err(|error| error.0)?;
@@ -280,6 +224,11 @@ impl Proxy {
         self.environment.host.recorder().node()
     }
 
+    fn new_task_id(&self) -> TaskId {
+        self.last_task.set(self.last_task.get() + ID_STEP);
+        self.last_task.get()
+    }
+
     /// Runs a destructor in the guest, unless it can have no effect.
     fn run_destructor(self: &Rc<Self>, command: Command) {
         if self.node.can_run() {
@@ -289,12 +238,14 @@ impl Proxy {
 
     /// Sends a command to the guest, and performs the actions in its response.
     fn run_turn(self: &Rc<Self>, command: Command, scope: TurnScope) {
+        // The turn may change what was observed.
         self.observation.take();
+
         let host = &self.environment.host;
         let request = message::encode(&Request {
             now: host.now(),
             last_record: host.recorder().position().seq,
-            completed: self.take_completed(),
+            completed: self.waits.take_completed(),
             may_continue: scope == TurnScope::WokenTasks && self.node.runs_alone(),
             command,
         });
@@ -306,31 +257,6 @@ impl Proxy {
                 self.perform(action);
             }
         }
-    }
-
-    /// Returns the waits that have completed since the last turn, with their results.
-    fn take_completed(&self) -> Vec<(WaitId, Option<CallResult>)> {
-        let woken = std::mem::take(&mut *lock(&self.woken));
-        let mut completed = Vec::new();
-        for id in woken {
-            let Some(mut wait) = self.waits.borrow_mut().remove(&id) else { continue };
-
-            // Report a sync without polling it. Polling completes it, which must not happen until
-            // the guest sends `Action::Synced`.
-            if matches!(wait.future, WaitFuture::Sync(_)) {
-                self.waits.borrow_mut().insert(id, wait);
-                completed.push((id, None));
-                continue;
-            }
-
-            match wait.poll() {
-                Poll::Ready(result) => completed.push((id, result)),
-                Poll::Pending => {
-                    self.waits.borrow_mut().insert(id, wait);
-                }
-            }
-        }
-        completed
     }
 
     /// Performs one of the guest's actions. Ends the run if it is invalid.
@@ -349,23 +275,39 @@ impl Proxy {
                 let service = known_service(&service);
                 serve(service, Rc::new(RemoteHandler { proxy: self.clone(), service }));
             }
+
+            // Tasks.
             Action::Spawn(id) => self.add_task(id),
-            Action::Wake(id) => self.waker(id).into_iter().for_each(Waker::wake),
+            Action::Wake(id) => {
+                if let Some(waker) = self.waker(id) {
+                    waker.wake();
+                }
+            }
             Action::Finish(id, result) => self.finish_task(id, result),
+
+            // Waits.
             Action::Sleep { id, until } => {
-                self.wait(id, WaitFuture::Sleep(host.sleep_until(until)))
+                self.waits.start(id, WaitFuture::Sleep(host.sleep_until(until)));
             }
             Action::Call { id, to, service, stamp, body } => {
-                let call =
-                    dial(to, known_service(&service)).call(Packet { from: self.id(), stamp, body });
-                self.wait(id, WaitFuture::Call(call));
+                let wire = dial(to, known_service(&service));
+                let call = wire.call(Packet { from: self.id(), stamp, body });
+                self.waits.start(id, WaitFuture::Call(call));
             }
-            Action::Sync(id) => self.wait(id, WaitFuture::Sync(host.disk().sync())),
-            Action::Synced(id) => self.finish_sync(id),
-            Action::Await(id, task) => self.set_waker(id, task),
-            Action::Abandon(id) => drop(self.waits.borrow_mut().remove(&id)),
-            Action::Write(record) => drop(host.disk().write(&record)),
+            Action::Await(id, task) => self.waits.set_waker(id, self.waker(task)),
+            Action::Abandon(id) => self.waits.abandon(id),
+
+            // The disk.
+            Action::Write(record) => {
+                host.disk().write(&record);
+            }
             Action::ForgetBefore(number) => host.disk().forget_before(number),
+            Action::Sync(id) => self.waits.start(id, WaitFuture::Sync(host.disk().sync())),
+            Action::Synced(id) => {
+                self.waits.finish_sync(id);
+                self.synced_bytes.set(host.disk().size());
+            }
+
             Action::Interrupted => {
                 // Read the next frame, which says why the process has ended, and ends the run. If
                 // the guest responds instead, its claim was false.
@@ -373,17 +315,6 @@ impl Proxy {
                 reject(INVALID_RESPONSE);
             }
         }
-    }
-
-    /// Completes a sync that the guest has seen. Ends the run if the disk has not finished it.
-    fn finish_sync(&self, id: WaitId) {
-        let Some(mut wait) = self.waits.borrow_mut().remove(&id) else { reject(INVALID_RESPONSE) };
-        let poll = wait.poll();
-        drop(wait);
-        if poll.is_pending() {
-            reject(INVALID_RESPONSE);
-        }
-        self.synced_bytes.set(self.environment.host.disk().size());
     }
 
     /// Adds an event of the guest to the trace. Ends the run if it is forged.
@@ -430,30 +361,6 @@ impl Proxy {
             Task::Spawned(task) => Some(task.waker().clone()),
             Task::Awaited(waker) => Some(waker.clone()),
             Task::Finished(_) => None,
-        }
-    }
-
-    /// Starts a wait on behalf of the guest.
-    fn wait(&self, id: WaitId, future: WaitFuture) {
-        let relay = Arc::new(Relay { id, woken: self.woken.clone(), task: Mutex::default() });
-        let mut wait = Wait { future, relay };
-
-        // Poll it once to register the relay. It cannot be ready, because every wait takes time.
-        let poll = wait.poll();
-        if poll.is_ready() {
-            reject(INVALID_RESPONSE);
-        }
-        self.waits.borrow_mut().insert(id, wait);
-    }
-
-    /// Makes a wait wake this task, and wakes it now if the wait is already over.
-    fn set_waker(&self, id: WaitId, task: TaskId) {
-        let waker = self.waker(task);
-        if lock(&self.woken).contains(&id) {
-            waker.iter().for_each(Waker::wake_by_ref);
-        }
-        if let Some(wait) = self.waits.borrow().get(&id) {
-            *lock(&wait.relay.task) = waker;
         }
     }
 }

@@ -45,11 +45,17 @@ pub(super) struct Tasks {
     waits: RefCell<BTreeMap<WaitId, WaitState>>,
     /// The timers behind `tokio::time`, each with its wait. Dropping a timer does not notify this
     /// executor, so [`Tasks::drop_unused_alarms`] looks for dropped ones.
-    alarms: RefCell<Vec<(Weak<Alarm>, Wait)>>,
+    alarms: RefCell<Vec<PendingAlarm>>,
     /// A task that does nothing and never finishes. There is only one, because tests count tasks.
     placeholder: OnceCell<TaskId>,
     /// The first call to a tokio function that cannot be simulated.
     pub(super) refused_call: Cell<Option<(Refused, &'static Location<'static>)>>,
+}
+
+struct PendingAlarm {
+    alarm: Weak<Alarm>,
+    /// Dropping it cancels the sleep.
+    _sleep: Wait,
 }
 
 /// What started a task.
@@ -63,10 +69,21 @@ pub(super) enum Kind {
     Function,
 }
 
+/// The result of polling a task.
+#[derive(PartialEq, Eq)]
+enum Polled {
+    Pending,
+    Finished,
+    /// A handler has finished. This ends the turn, because the network sends the response before
+    /// the next task runs.
+    Responded,
+}
+
 struct Task {
     kind: Kind,
     /// `None` while the task is being polled.
-    future: Option<(LocalBoxFuture<'static, Vec<u8>>, Waker)>,
+    future: Option<LocalBoxFuture<'static, Vec<u8>>>,
+    waker: Waker,
     /// Whether it has been woken since it was last polled.
     is_woken: bool,
 }
@@ -106,8 +123,9 @@ impl Tasks {
         kind: Kind,
         future: LocalBoxFuture<'static, Vec<u8>>,
     ) {
-        let future = Some((future, Waker::from(Arc::new(TaskWaker(id)))));
-        self.tasks.borrow_mut().insert(id, Task { kind, future, is_woken: false });
+        let waker = Waker::from(Arc::new(TaskWaker(id)));
+        let task = Task { kind, future: Some(future), waker, is_woken: false };
+        self.tasks.borrow_mut().insert(id, task);
     }
 
     pub(super) fn add_spawned(&self, future: LocalBoxFuture<'static, ()>) -> TaskId {
@@ -136,11 +154,7 @@ impl Tasks {
 
     /// Polls a task and, if the proxy allows it, the tasks that are woken, as its executor would.
     pub(super) fn run(&self, id: TaskId) {
-        // End the turn when a handler finishes, because the network sends its response before the
-        // next task runs.
-        let kind = self.kind_of(id);
-        let is_finished = self.poll(id);
-        if is_finished && kind == Some(Kind::Handler) {
+        if self.poll(id) == Polled::Responded {
             return;
         }
 
@@ -152,15 +166,13 @@ impl Tasks {
             let Some((position, woken_id)) = self.first_wake_up() else { return };
 
             // Leave a function to the proxy, which must also run the rest of the scenario's task.
-            let kind = self.kind_of(woken_id);
-            if kind == Some(Kind::Function) {
+            if self.kind_of(woken_id) == Some(Kind::Function) {
                 return;
             }
 
             // Remove the wake-up once it is handled. That of a finished handler stays, so that the
             // proxy's task picks up the response.
-            let is_finished = self.poll(woken_id);
-            if is_finished && kind == Some(Kind::Handler) {
+            if self.poll(woken_id) == Polled::Responded {
                 return;
             }
             self.actions.borrow_mut().remove(position);
@@ -181,13 +193,14 @@ impl Tasks {
         None
     }
 
-    /// Polls a task. Returns whether it has finished.
-    fn poll(&self, id: TaskId) -> bool {
+    fn poll(&self, id: TaskId) -> Polled {
         // Take the future out of the table, because polling it can add and wake tasks.
         let mut tasks = self.tasks.borrow_mut();
-        let Some(task) = tasks.get_mut(&id) else { return false };
+        let Some(task) = tasks.get_mut(&id) else { return Polled::Pending };
         task.is_woken = false;
-        let Some((mut future, waker)) = task.future.take() else { return false };
+        let Some(mut future) = task.future.take() else { return Polled::Pending };
+        let waker = task.waker.clone();
+        let kind = task.kind;
         drop(tasks);
 
         self.current_task.set(id);
@@ -196,12 +209,13 @@ impl Tasks {
             act(Action::Finish(id, result));
             drop(future);
             self.remove_task(id);
-            return true;
+            return if kind == Kind::Handler { Polled::Responded } else { Polled::Finished };
         }
+
         if let Some(task) = self.tasks.borrow_mut().get_mut(&id) {
-            task.future = Some((future, waker));
+            task.future = Some(future);
         }
-        false
+        Polled::Pending
     }
 
     /// Drops a task that has finished or was cancelled.
@@ -210,32 +224,38 @@ impl Tasks {
         let task = self.tasks.borrow_mut().remove(&id);
         drop(task);
         self.drop_unused_alarms();
+        self.hand_over_waits(id);
+    }
 
-        // Hand the task's remaining waits to the placeholder. Their futures have moved to other
-        // tasks, which need not poll them again before they complete, and the proxy needs some task
-        // to wake.
+    /// Hands a removed task's waits to the placeholder. Their futures have moved to other tasks,
+    /// which need not poll them again before they complete, and the proxy needs some task to wake.
+    fn hand_over_waits(&self, id: TaskId) {
         for (wait, state) in self.waits.borrow_mut().iter_mut() {
             if let Some(waiter) = &mut state.waiter
                 && waiter.task == id
             {
-                waiter.task = *self
-                    .placeholder
-                    .get_or_init(|| self.add_spawned(Box::pin(std::future::pending())));
+                waiter.task = self.placeholder();
                 act(Action::Await(*wait, waiter.task));
             }
         }
     }
 
+    fn placeholder(&self) -> TaskId {
+        *self.placeholder.get_or_init(|| self.add_spawned(Box::pin(std::future::pending())))
+    }
+
     /// Starts a sleep that rings `alarm` when it ends.
     pub(super) fn set_alarm(&self, until: Duration, alarm: Weak<Alarm>) {
         let mut wait = Wait::start(|id| Action::Sleep { id, until });
+
+        // Poll it once to register the waker. It cannot be complete yet.
         let waker = Waker::from(Arc::new(AlarmWaker(alarm.clone())));
         let _ = Pin::new(&mut wait).poll(&mut Context::from_waker(&waker));
-        self.alarms.borrow_mut().push((alarm, wait));
+        self.alarms.borrow_mut().push(PendingAlarm { alarm, _sleep: wait });
     }
 
     pub(super) fn drop_unused_alarms(&self) {
-        self.alarms.borrow_mut().retain(|(alarm, _)| alarm.strong_count() > 0);
+        self.alarms.borrow_mut().retain(|pending| pending.alarm.strong_count() > 0);
     }
 
     /// Completes a wait that the proxy has reported, and wakes its waiter.
@@ -247,6 +267,8 @@ impl Tasks {
         let waiter = state.waiter.take();
         drop(waits);
 
+        // The proxy has scheduled the task already. Its waker must still run, because it may belong
+        // to an alarm or to a combinator such as `FuturesUnordered`.
         if let Some(Waiter { task, waker }) = waiter {
             self.woken_by_proxy.set(Some(task));
             waker.wake();
