@@ -219,8 +219,7 @@ impl Cluster {
         })
     }
 
-    /// Returns whether most hints in this follower's rejections pointed at the rejected position
-    /// itself.
+    /// Returns whether most hints in this follower's rejections were missing or wrong.
     pub(crate) fn gives_useless_hints(&self, follower: Server) -> bool {
         self.tally.rejections.borrow().gives_useless_hints(follower)
     }

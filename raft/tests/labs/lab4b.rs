@@ -112,6 +112,18 @@ pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
         Ok(script) => script,
         Err(error) => return invalid_script_run(name, error.to_string()),
     };
+    let mut run = play_in_both_modes(name, mode, script);
+
+    // A surplus word costs no points, but may be why the script fails.
+    if let Ending::Expectation(failure) = &mut run.ending
+        && let Err(error) = Script::parse_strictly(&with_cluster(trim(text), mode))
+    {
+        failure.sentence += &format!(" A word was ignored in {error}.");
+    }
+    run
+}
+
+fn play_in_both_modes(name: &'static str, mode: UnsafeMode, script: Script) -> Run {
     let safe_script = Script { mode: None, skip_impossible: true, ..script.clone() };
     let attack_run = script::run(name, HANDOUT, None, script);
     match &attack_run.ending {
@@ -174,8 +186,7 @@ fn was_elected(mode: UnsafeMode, run: &Run) -> bool {
 
 /// Parses a student's script. The error completes the sentence "The script cannot be played: …".
 fn parse_script(text: &str, mode: UnsafeMode) -> anyhow::Result<Script> {
-    // The quotation marks around the text may be on separate lines.
-    let text = text.strip_prefix('\n').unwrap_or(text).trim_end();
+    let text = trim(text);
     let lines = text.lines().count();
     if lines > MAX_LINES || text.len() > MAX_BYTES {
         bail!(
@@ -193,8 +204,17 @@ fn parse_script(text: &str, mode: UnsafeMode) -> anyhow::Result<Script> {
             );
         }
     }
-    // Append the cluster definition so that line numbers are preserved.
-    Ok(Script::parse(&format!("{text}\n{}", cluster(mode)))?)
+    Ok(Script::parse(&with_cluster(text, mode))?)
+}
+
+/// The quotation marks around a script may be on separate lines, which do not count.
+fn trim(text: &str) -> &str {
+    text.strip_prefix('\n').unwrap_or(text).trim_end()
+}
+
+/// Adds the cluster's definition at the end, so that line numbers are preserved.
+fn with_cluster(text: &str, mode: UnsafeMode) -> String {
+    format!("{text}\n{}", cluster(mode))
 }
 
 /// Returns the failed run for a script that cannot be played.

@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use scenario::{Ending, ExtraTest, Run, describe_abort};
 use std::fs;
 use std::path::PathBuf;
+use tracecheck::Overall;
 
 /// Returns a test for each script.
 pub(crate) fn tests() -> Vec<ExtraTest> {
@@ -37,13 +38,13 @@ fn test(file: PathBuf) -> ExtraTest {
 /// Returns why the script failed, or `None` if it passed.
 fn describe_problem(run: Run) -> Option<String> {
     match run.ending {
-        Ending::Completed if run.verdicts.failed().next().is_none() => None,
+        Ending::Completed if run.verdicts.overall() == Overall::Pass => None,
         Ending::Expectation(unmet) => Some(format!("{} {}", unmet.sentence, unmet.expected)),
         Ending::Violation(violation) => {
             Some(format!("Rule {} is broken: {}", violation.rule.id, violation.sentence))
         }
         Ending::Aborted(abort) => Some(format!("The run stopped: {}", describe_abort(abort))),
-        _ => Some("The run violated a rule or did not finish.".to_owned()),
+        _ => Some("The run violated a rule, left one undecided, or did not finish.".to_owned()),
     }
 }
 

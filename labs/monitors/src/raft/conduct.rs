@@ -202,7 +202,7 @@ impl ServerState {
                  matches its own."
             ),
             "It should use the hint in a rejection to skip a whole term, or all that the follower \
-             lacks.",
+             lacks. If it does, check the term and the index in the follower's hints.",
             vec![now.witness("the latest attempt")],
         ))
     }

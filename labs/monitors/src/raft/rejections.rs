@@ -24,12 +24,15 @@ pub struct Rejections {
     /// The guesses that each follower rejected in each term.
     rejected: SortedMap<(Server, Term), Vec<Index>>,
     hints: SortedMap<Server, Hints>,
+    /// The terms of each server's entries, from index 1. Valid only in runs without restarts and
+    /// snapshots, which are the only ones whose hints are reported.
+    logs: SortedMap<Server, Vec<Term>>,
 }
 
 /// The hints in one follower's rejections.
 #[derive(Default)]
 struct Hints {
-    /// The number that allowed the leader to skip entries.
+    /// The number that allowed the leader to skip a whole term, or all that the follower lacks.
     useful: u64,
     useless: u64,
 }
@@ -84,11 +87,16 @@ impl Rejections {
                 }
                 self.current_guess.insert(server, guess);
             }
+            Event::LogWrite { from: from @ 1.., ref entries, .. } => {
+                let log = self.logs.get_or_default(server);
+                log.truncate(from as usize - 1);
+                log.extend(entries.iter().map(|EntryId(_, term, _)| *term));
+            }
             // The follower replies with a hint.
-            Event::Send { says: Some(Says::Differ { from, .. }), .. } => {
+            Event::Send { says: Some(Says::Differ { term, from }), .. } => {
                 let Some(Some(guess)) = self.current_guess.get(&server) else { return };
                 let hints = self.hints.get_or_default(server);
-                if from < *guess {
+                if is_useful_hint(self.logs.get_or_default(server), *guess, term, from) {
                     hints.useful += 1;
                 } else {
                     hints.useless += 1;
@@ -124,7 +132,7 @@ impl Rejections {
         worst.map(|((server, _), guesses)| (*server, guesses.len() as u64))
     }
 
-    /// Returns whether few of this follower's hints allowed the leader to skip entries.
+    /// Returns whether few of this follower's hints allowed the leader to skip a whole term.
     pub fn gives_useless_hints(&self, follower: Server) -> bool {
         self.hints.get(&follower).is_none_or(|hints| hints.useful < hints.useless)
     }
@@ -136,4 +144,17 @@ impl Rejections {
         let worst = terms.map(|(_, guesses)| guesses).max_by_key(|guesses| guesses.len());
         worst.map_or(0, |guesses| distinct(guesses.clone()).len() as u64)
     }
+}
+
+/// Returns whether a hint leads the leader past all entries that its rejected guess rules out.
+/// `log` has the terms of the follower's entries. A hint without a term has term 0.
+fn is_useful_hint(log: &[Term], guess: Index, term: Term, from: Index) -> bool {
+    let conflicting_term = log.get(guess as usize - 1);
+    let possible_matches = match conflicting_term {
+        Some(conflicting) => log.partition_point(|earlier| earlier < conflicting),
+        None => log.len(),
+    };
+    // A leader that has entries of the hint's term goes by the term, and ignores the index.
+    let has_wrong_term = term != 0 && conflicting_term != Some(&term);
+    !has_wrong_term && from <= possible_matches as Index + 1
 }

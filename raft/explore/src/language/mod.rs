@@ -8,6 +8,7 @@
 pub mod message;
 mod parse;
 pub mod step;
+mod surplus;
 pub mod words;
 
 pub use message::{Message, Topic, message_name};

@@ -4,6 +4,7 @@
 
 use super::message::Topic;
 use super::step::{Line, LinkSet, Script, Step};
+use super::surplus;
 use super::words::{
     entry_at, link_set, members, number, parse_expected, parse_granted, parse_saved,
     scripted_request, selector, timer,
@@ -17,6 +18,10 @@ use raftlab_types::sorted::SortedMap;
 pub enum ScriptError {
     #[error("line {number} cannot be read: {text}{}", usage_hint(text))]
     Syntax { number: usize, text: String },
+    #[error("line {number}: unexpected `{word}` in `{text}`{}", usage_hint(text))]
+    SurplusWord { number: usize, word: String, text: String },
+    #[error("line {number}: `{text}` replaces an earlier line; combine them into one")]
+    RepeatedSetting { number: usize, text: String },
     #[error("the script defines no servers; start with `servers s1 s2 s3`")]
     NoServers,
     #[error("servers must be numbered s1, s2, s3 … without gaps")]
@@ -30,18 +35,30 @@ pub enum ScriptError {
 }
 
 impl Script {
-    /// Parses a script.
+    /// Parses a graded script, in which surplus words and replaced settings are ignored.
     ///
     /// # Errors
     /// Returns an error for the first invalid line, or for a line that names an unknown server.
     pub fn parse(text: &str) -> Result<Script, ScriptError> {
+        Script::parse_lines(text, false)
+    }
+
+    /// Parses a script in which every word and every line must have an effect.
+    ///
+    /// # Errors
+    /// Like [`Script::parse`], and also returns an error for anything that it would ignore.
+    pub fn parse_strictly(text: &str) -> Result<Script, ScriptError> {
+        Script::parse_lines(text, true)
+    }
+
+    fn parse_lines(text: &str, is_strict: bool) -> Result<Script, ScriptError> {
         let mut script = Script {
             servers: vec![],
             real: vec![],
             voters: None,
             mode: None,
             skip_impossible: false,
-            is_strict: false,
+            is_strict,
             disks: SortedMap::default(),
             replicate: false,
             durable: false,
@@ -58,8 +75,7 @@ impl Script {
             if line.is_empty() {
                 continue;
             }
-            let syntax_error = || ScriptError::Syntax { number, text: line.to_owned() };
-            script.add(number, line).ok_or_else(syntax_error)?;
+            script.add_line(number, line)?;
         }
         script.check()?;
         Ok(script)
@@ -92,14 +108,49 @@ impl Script {
         }
     }
 
-    /// Adds a line. Returns `None` if it is invalid.
-    fn add(&mut self, number: usize, line: &str) -> Option<()> {
+    /// Adds a line, which is either a step or a setting.
+    fn add_line(&mut self, number: usize, line: &str) -> Result<(), ScriptError> {
+        let syntax_error = || ScriptError::Syntax { number, text: line.to_owned() };
         let (text, reason) = line.split_once("--").unwrap_or((line, ""));
         let words: Vec<&str> = text.split_whitespace().collect();
-        let (verb, rest) = words.split_first()?;
+        let (verb, rest) = words.split_first().ok_or_else(syntax_error)?;
+        let text = text.trim().to_owned();
+        if self.is_strict && self.has_setting(verb, rest) {
+            return Err(ScriptError::RepeatedSetting { number, text });
+        }
 
-        // A line defines the servers or their configuration, or else it is a step.
-        match *verb {
+        let surplus_word;
+        if let Some(step) = parse_step(verb, rest, reason.trim()) {
+            surplus_word = surplus::in_step(&step, rest);
+            self.steps.push(Line { number, text: text.clone(), step });
+        } else {
+            self.add_setting(verb, rest).ok_or_else(syntax_error)?;
+            surplus_word = surplus::in_setting(verb, rest);
+        }
+        if self.is_strict
+            && let Some(word) = surplus_word
+        {
+            return Err(ScriptError::SurplusWord { number, word: word.to_owned(), text });
+        }
+        Ok(())
+    }
+
+    /// Returns whether a line would replace a list or a disk that it seems to add to.
+    fn has_setting(&self, verb: &str, rest: &[&str]) -> bool {
+        match (verb, rest) {
+            ("servers", _) => !self.servers.is_empty(),
+            ("real", _) => !self.real.is_empty(),
+            ("voters", _) => self.voters.is_some(),
+            ("disk", [name, ..]) => {
+                name.parse().is_ok_and(|id: Server| self.disks.contains_key(&id))
+            }
+            _ => false,
+        }
+    }
+
+    /// Defines the servers or their configuration. Returns `None` if the line is invalid.
+    fn add_setting(&mut self, verb: &str, rest: &[&str]) -> Option<()> {
+        match verb {
             "servers" => self.servers = parse_servers(rest)?,
             "real" => self.real = parse_servers(rest)?,
             "voters" => self.voters = Some(parse_servers(rest)?),
@@ -122,10 +173,7 @@ impl Script {
             "committed" => self.committed = rest.first()?.parse().ok()?,
             "max_entries" => self.max_entries = parse_size(rest)?,
             "max_chunk" => self.max_chunk = parse_size(rest)?,
-            _ => {
-                let step = parse_step(verb, rest, reason.trim())?;
-                self.steps.push(Line { number, text: text.trim().to_owned(), step });
-            }
+            _ => return None,
         }
         Some(())
     }

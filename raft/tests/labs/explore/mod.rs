@@ -215,6 +215,6 @@ fn counterexample(name: &'static str, text: &str, violation: &PropertyViolation)
 /// # Errors
 /// Returns an error that describes the first invalid line.
 pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
-    let script = Script { is_strict: true, ..Script::parse(text)? };
+    let script = Script::parse_strictly(text)?;
     Ok(script::run("script", "the script", None, script))
 }

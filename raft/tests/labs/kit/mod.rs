@@ -8,6 +8,7 @@ mod capabilities;
 mod driver;
 mod evidence;
 mod harmless;
+mod hints;
 mod idle;
 mod leaving;
 mod membership;
@@ -17,6 +18,7 @@ mod recorders;
 mod released;
 mod scripts;
 mod step;
+mod surplus;
 mod tampering;
 
 use crate::harness::simulate;
@@ -53,6 +55,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("a_wait_includes_its_deadline", no_leader::a_wait_includes_its_deadline),
         ("an_early_win_is_not_a_stub", no_leader::an_early_win_is_not_a_stub),
         ("a_returned_operation_is_not_pending", a_returned_operation_is_not_pending),
+        ("wrong_hints_are_the_followers_fault", hints::wrong_hints_are_the_followers_fault),
         ("messages_are_bounded", messages_are_bounded),
         ("the_disk_format_is_stable", the_disk_format_is_stable),
         ("simple_and_joint_quorums", simple_and_joint_quorums),
@@ -92,6 +95,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     tests.extend(with_prefix("kit_", membership::TESTS));
     tests.extend(idle::tests());
     tests.extend(with_prefix("kit_", scripts::TESTS));
+    tests.extend(with_prefix("kit_surplus_", surplus::TESTS));
     tests.extend(with_prefix("kit_step_", step::TESTS));
     tests.extend(with_prefix("kit_explore_", crate::explore::kit::TESTS));
     tests

@@ -94,8 +94,9 @@ fn check_rejections(cluster: &Cluster) -> ScenarioResult {
                 "{}: at most {MAX_REJECTIONS} rejections, not counting messages that were already \
                  in flight.",
                 if cluster.gives_useless_hints(server) {
-                    "The follower's hint should name the first index of the conflicting term, but \
-                     its hints let the leader skip nothing"
+                    "Most of the follower's hints were missing or wrong. A hint should name the \
+                     term of the conflicting entry and that term's first index, or no term and the \
+                     index after a log that is too short"
                 } else {
                     "The leader should follow the follower's hints, which would have let it skip a \
                      whole term"

@@ -58,10 +58,12 @@ fn role_or_term_mismatch(server: Server, state: &State, expected: &Expected) -> 
         );
     }
     let expected = expected.term.filter(|expected| *expected != term)?;
-    mismatch(
-        format!("{server} is in term {term}, not in term {expected}."),
-        format!("{server} should adopt the highest term that it has seen, {expected} (§5.1)."),
-    )
+    let advice = if term < expected {
+        format!("{server} should adopt the highest term that it has seen, {expected} (§5.1).")
+    } else {
+        format!("{server} should still be in term {expected} (§5.1).")
+    };
+    mismatch(format!("{server} is in term {term}, not in term {expected}."), advice)
 }
 
 fn vote_mismatch(server: Server, state: &State, expected: &Expected) -> Option<Mismatch> {

@@ -15,7 +15,8 @@
 //!
 //! In `cargo labs play`, `cargo labs step` and students' own tests, a line also fails if it would
 //! do nothing or check nothing: an `ask` from a real server, or an `expect` for a server that is
-//! down. Play a new script there before it becomes a graded test.
+//! down. So does a line with a surplus word, such as `crash s2 s3`. Play a new script there before
+//! it becomes a graded test.
 //!
 //! ```text
 //! servers s1 s2 s3                        all servers; the first line

@@ -19,6 +19,15 @@ impl World {
                 let advice = "Name a server that the `real` line does not list.";
                 Err(self.impossible_step(message, advice, link.from))
             }
+            Step::Crash(server, _)
+            | Step::Sync(server, _)
+            | Step::Snapshot(server, ..)
+            | Step::Joined(server, _) => self.require_running(*server),
+            Step::Restart(server) if self.real.contains_key(server) => {
+                let message = format!("{server} is already running.");
+                let advice = format!("Add `crash {server}` before this line.");
+                Err(self.impossible_step(message, &advice, *server))
+            }
             Step::ExpectServer { server, expected, .. }
             | Step::Exchange { until: Some((server, expected)), .. } => {
                 self.require_observable(*server, expected)
@@ -38,6 +47,10 @@ impl World {
 
     /// A scripted server has only a log, and a server that is down has no state at all.
     fn require_observable(&self, server: Server, expected: &Expected) -> ScenarioResult {
+        if *expected == Expected::default() {
+            let message = format!("The line has no condition for {server}.");
+            return Err(self.impossible_step(message, "Add one, such as `log=1,1`.", server));
+        }
         let other_conditions =
             Expected { log: None, last: None, snapshot: None, ..expected.clone() };
         if self.scripted.contains_key(&server) && other_conditions == Expected::default() {

@@ -389,16 +389,20 @@ impl World {
             self.step(server, Input::Timer(timer), None);
             return Ok(());
         }
+
         let state = self.real[&server].core.state();
+        let problem = format!(
+            "{server} is {} in term {}, but its {} timer is not running",
+            role_name(state.role),
+            state.term,
+            timer_word(timer)
+        );
+        if let Some(reason) = explain_idle_timer(timer, state.role) {
+            return Err(self.impossible_step(format!("{problem}."), reason, server));
+        }
         Err(unmet(
             self.source,
-            format!(
-                "{server} is {} in term {}, but its {} timer is not running, so it would wait \
-                 forever.",
-                role_name(state.role),
-                state.term,
-                timer_word(timer)
-            ),
+            format!("{problem}, so it would wait forever."),
             format!("{server} should have set that timer when it changed to this role."),
             self.witness(server, "no timer running"),
         ))
@@ -526,5 +530,16 @@ impl World {
     pub(super) fn witness(&self, server: Server, note: &str) -> Vec<Witness> {
         let last = self.sim.recorder(server.into()).and_then(|recorder| recorder.last());
         last.map(|at| Witness { at, note: note.to_owned() }).into_iter().collect()
+    }
+}
+
+/// Returns why a correct server in this role may not have set the timer, or `None` if it must have.
+fn explain_idle_timer(timer: Timer, role: Role) -> Option<&'static str> {
+    match (timer, role) {
+        (Timer::Election, Role::Leader) => Some("A leader does not need that timer."),
+        (Timer::Election, _) | (Timer::Heartbeat | Timer::Quorum, Role::Leader) => None,
+        (Timer::Heartbeat | Timer::Quorum, _) => Some("Only a leader needs that timer."),
+        (Timer::CatchUp, _) => Some("A leader needs that timer only while new servers catch up."),
+        (Timer::Transfer, _) => Some("A leader needs that timer only during a transfer."),
     }
 }
