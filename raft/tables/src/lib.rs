@@ -200,6 +200,8 @@ pub fn membership_changes_without_reads(name: &'static str) -> Run {
     Search::Changes { has_reads: false }.run(name)
 }
 
+/// A violation ends the run. Undecided rules do not fail a row: the kit records all events here, so
+/// a gap in the trace is not the fault of the code under test.
 fn has_passed(run: &Run) -> bool {
     matches!(run.ending, Ending::Completed)
 }

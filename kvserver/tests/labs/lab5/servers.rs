@@ -173,7 +173,7 @@ impl Cluster {
                 let output = self.output(server);
                 if output.contains("in use") {
                     return Err(TestError::NotJudged(format!(
-                        "another program took a port: {output}"
+                        "another program may have taken a port: {output}"
                     )));
                 }
                 return Err(TestError::Failed(format!(

@@ -274,9 +274,7 @@ fn skipped_failure(
                 "{server} applied entry {index}, but had not passed the snapshot up to {snapshot} \
                  to its service."
             ),
-            format!(
-                "{server} should have passed the snapshot to its service when it started.{advice}"
-            ),
+            format!("{server} should have passed the snapshot to its service first.{advice}"),
         );
     }
     Failure::new(
