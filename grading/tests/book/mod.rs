@@ -3,6 +3,7 @@
 
 mod claims;
 mod commands;
+mod markers;
 mod messages;
 mod overview;
 mod page;

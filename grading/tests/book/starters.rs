@@ -64,6 +64,18 @@ fn missing_names(starter: &Files, text: &str) -> Vec<String> {
     missing.into_iter().filter(|name| !is_created(name)).map(str::to_owned).collect()
 }
 
+/// Returns a problem for each table whose rows were all about parts that the starter lacks.
+fn empty_tables(path: &str, text: &str) -> Vec<String> {
+    let mut problems = Vec::new();
+    let mut lines = (1..).zip(text.lines()).peekable();
+    while let Some((number, line)) = lines.next() {
+        if line.starts_with("|--") && !lines.peek().is_some_and(|(_, next)| next.starts_with('|')) {
+            problems.push(format!("{path}:{number}: the table has no rows"));
+        }
+    }
+    problems
+}
+
 #[test]
 fn links_paths_and_commands_exist_in_every_kind_of_starter() {
     let list = StudentFiles::load(root()).expect("the list of students' files is readable");
@@ -82,6 +94,7 @@ fn links_paths_and_commands_exist_in_every_kind_of_starter() {
             check_links(&starter);
             for (path, text) in pages(&starter) {
                 let mut found = broken_links(&starter, path, text);
+                found.extend(empty_tables(path, text));
                 let mut names = missing_names(&starter, text);
                 names.retain(|name| is_about_the_labs(path) || !is_path_on_server(name));
                 found.extend(names.iter().map(|name| format!("{path}: no `{name}`")));

@@ -4,6 +4,9 @@
 //! what is named: a part, the `store`, the `python` style, `prebuilt` programs, or a `course` file.
 //! `<!-- without NAME -->` is the opposite, so no starter has a passage `<!-- without starter -->`.
 //! Passages can be nested.
+//!
+//! In the repository, a page shows all of its passages. So the kit's own pages have none that
+//! exclude each other, which `grading/tests/book/markers.rs` checks.
 
 use crate::course::{Course, LateRule, Rubric};
 use anyhow::{Context, bail};
@@ -15,6 +18,7 @@ use labs::syllabus::{self, Syllabus};
 use raftlab_cargo::Layout;
 
 const README: &str = "README.md";
+const DEFAULT_HAND_IN: &str = "Your instructor says where to hand in.";
 const BOOK_DIR: &str = "labs/book/src/";
 /// The chapter of the final project, and the part that it follows.
 const PROJECT_CHAPTER: &str = "transactions.md";
@@ -54,6 +58,7 @@ pub(crate) fn adapt(
 
     // Adapt the remaining pages.
     let syllabus = course.map(Course::syllabus).unwrap_or_default();
+    let hand_in = course.and_then(|course| course.hand_in.as_deref()).unwrap_or(DEFAULT_HAND_IN);
     for (path, bytes) in files.iter_mut() {
         if !path.ends_with(".md") {
             continue;
@@ -66,6 +71,9 @@ pub(crate) fn adapt(
             if let Some(course) = course {
                 text = adapt_page(path, &text, course, &syllabus);
             }
+        }
+        if path == README {
+            text = text.replace("@HAND_IN@", hand_in);
         }
         *bytes = text.into_bytes();
     }
@@ -187,8 +195,7 @@ fn adapt_page(path: &str, text: &str, course: &Course, syllabus: &Syllabus) -> S
     let (title, body) = text.split_once('\n').unwrap_or((text, ""));
     if path == README {
         let name = course.rubric.name.as_deref().unwrap_or(title.trim_start_matches("# "));
-        let hand_in = course.hand_in.as_deref().unwrap_or("Your instructor says where to hand in.");
-        let body = body.replace("@RULES@", &rules(course, syllabus)).replace("@HAND_IN@", hand_in);
+        let body = body.replace("@RULES@", &rules(course, syllabus));
         return format!("# {name}\n{body}");
     }
     match course.parts.iter().find(|part| path == format!("{BOOK_DIR}{part}.md")) {

@@ -8,7 +8,7 @@
 //! - Rejected: choosing a command's name at run time, which every new message could forget.
 
 use crate::course::{self, Course};
-use crate::open::{text, write_list};
+use crate::open::{edit_file, text, write_list};
 use crate::{added, selection, wheel};
 use anyhow::bail;
 use labs::files::Files;
@@ -34,6 +34,9 @@ const KEPT_PATHS: [&str; 10] = [
 const MOVED_PATHS: [fn(Layout) -> &'static str; 4] =
     [Layout::hints_dir, Layout::demos_dir, Layout::scripts_dir, Layout::script_reference];
 const IGNORED_BY_GIT: &str = "/target\n.venv/\nvenv/\n__pycache__/\n*.swp\n";
+/// How students install the wheel, and the README's heading that it goes below.
+const INSTALLATION: &str = include_str!("added/prebuilt.md");
+const INSTALLATION_HEADING: &str = "\n## Quick start\n\n";
 
 /// A prebuilt starter whose wheel has yet to be built.
 #[derive(Debug)]
@@ -91,6 +94,10 @@ pub fn split(mut sources: Files) -> anyhow::Result<Prebuilt> {
     let reference = script_reference(&text(&sources, Layout::Source.script_reference())?);
     files.insert(Layout::Prebuilt.script_reference().to_owned(), reference.into_bytes());
     files.insert(".gitignore".to_owned(), IGNORED_BY_GIT.into());
+    edit_file(&mut files, "README.md", |readme| {
+        let (before, after) = readme.split_once(INSTALLATION_HEADING)?;
+        Some(format!("{before}{INSTALLATION_HEADING}{INSTALLATION}{after}"))
+    })?;
 
     let mut list = StudentFiles::parse(&text(&sources, student_files::PATH)?)?;
     list.later.retain(Part::is_python);

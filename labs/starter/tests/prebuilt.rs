@@ -47,6 +47,12 @@ fn its_pages_name_only_its_own_commands_and_files() {
 }
 
 #[test]
+fn its_readme_says_how_to_install_the_wheel() {
+    let readme = text(&STARTER.files, "README.md");
+    assert!(readme.contains("pip install") && !readme.contains("Rust"), "{readme}");
+}
+
+#[test]
 fn its_wheel_is_built_without_the_solution() -> anyhow::Result<()> {
     let kit = labs::kit_files::read(course_root())?;
     assert_eq!(starter::check::leaks::find(&kit, &STARTER.wheel_sources)?, [""; 0]);
