@@ -11,10 +11,10 @@ use super::names::{is_path_separator, is_punct, name, unraw};
 use proc_macro2::{Delimiter, Group, Ident, Span, TokenStream, TokenTree};
 use std::collections::BTreeSet;
 
-/// Types without mutable state. A `static` of one of these types is a constant table.
+/// The words of types without mutable state. A `static` of such a type is a constant table.
 const IMMUTABLE_TYPES: &[&str] = &[
     "bool", "char", "str", "f32", "f64", "u8", "u16", "u32", "u64", "u128", "usize", "i8", "i16",
-    "i32", "i64", "i128", "isize", "Duration", "static",
+    "i32", "i64", "i128", "isize", "Option", "Duration", "std", "core", "time", "static",
 ];
 /// Attributes that affect the linker or the runtime environment.
 const LINKER_ATTRIBUTES: &[&str] = &[
@@ -177,8 +177,16 @@ fn is_constant_table(rest: &[TokenTree]) -> bool {
 fn is_plain_type(token: &TokenTree) -> bool {
     match token {
         TokenTree::Ident(word) => IMMUTABLE_TYPES.iter().any(|name| word == name),
-        TokenTree::Group(group) => group.stream().into_iter().all(|token| is_plain_type(&token)),
-        TokenTree::Punct(_) | TokenTree::Literal(_) => true,
+        // The length of an array, after `;`, may name any constant.
+        TokenTree::Group(group) => {
+            let tokens = group.stream().into_iter();
+            tokens
+                .take_while(|token| !is_punct(Some(token), ';'))
+                .all(|token| is_plain_type(&token))
+        }
+        // A macro may expand to any type.
+        TokenTree::Punct(punct) => punct.as_char() != '!',
+        TokenTree::Literal(_) => true,
     }
 }
 

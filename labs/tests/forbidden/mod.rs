@@ -82,6 +82,50 @@ fn imports_aliases_and_macros_are_resolved() {
 }
 
 #[test]
+fn a_macro_joins_only_the_names_that_it_can_capture() {
+    let file = |pattern: &str, body: &str, arguments: &str| {
+        format!("macro_rules! m {{ ({pattern}) => {{ {body} }} }} fn f() {{ m!({arguments}); }}")
+    };
+    for (pattern, body, arguments) in [
+        ("$t:ident, $e:expr", "$t::from($e)", "u64, std::cmp::min(net, 1)"),
+        ("$a:ident, $b:ident => $e:expr", "$a::$b($e)", "Effect, Send => core.next(process)"),
+        ("$r:ident; $($rest:tt)*", "Role::$r($($rest)*)", "Leader; std::mem::take(env)"),
+        ("$e:expr, $($r:ident),+", "$(Role::$r($e);)+", "tokio::spawn(signal), Leader"),
+    ] {
+        assert_accepted(&file(pattern, body, arguments));
+    }
+    for (pattern, body, arguments) in [
+        ("$t:ident, $e:expr", "$t::from($e)", "u64, std::fs::read(net)"),
+        ("$b:ident, f($a:ident)", "$a::$b::read(0)", "fs, f(std)"),
+        ("$a:ident::cmp, $b:ident", "$a::$b::read(0)", "std::cmp, fs"),
+        ("$a:ident.$b:ident", "$a::$b::read(0)", "std.fs"),
+        ("$b:ident, $a:ident $rest:expr", "$a::$b::read(0)", "fs, std::cmp"),
+        ("$b:ident, $($a:ident),* $rest:expr", "$($a::$b::read(0))*", "fs, std::cmp"),
+        ("$b:ident, $($a:ident)::*", "$($a::$b::read(0);)*", "fs, std::std"),
+        ("$b:ident, $a:tt $($rest:tt)*", "$a::$b::read(0)", "fs, std::cmp"),
+        ("$b:ident, $($a:tt)*", "first!($($a::$b::read(0)),*)", "fs, std::cmp"),
+        ("$b:ident, $($a:tt)*", "$($a)* $b::read(0)", "fs, std::"),
+    ] {
+        assert_forbidden(&file(pattern, body, arguments), "std::fs");
+    }
+}
+
+#[test]
+fn a_static_is_forbidden_only_if_it_can_change() {
+    for kind in ["[u64; MAX_RETRIES]", "std::time::Duration", "[Option<&str>; Self::COUNT + 1]"] {
+        assert_accepted(&format!("static TABLE: {kind} = make();"));
+    }
+    for kind in [
+        "[AtomicU8; COUNT]",
+        "Option<std::sync::Mutex<u8>>",
+        "([u8; N], Mutex<u8>)",
+        "u8![u8; AtomicU8]",
+    ] {
+        assert_forbidden(&format!("static TABLE: {kind} = make();"), "`static`");
+    }
+}
+
+#[test]
 fn methods_of_paths_that_access_files_are_found() {
     assert_forbidden(
         "use std::path::Path; fn f(p: &Path) { Path::read_dir(p); }",
