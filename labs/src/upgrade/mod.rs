@@ -79,6 +79,10 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     commit(&root, &git, &current.files, &plan)?;
     let after = git.run(&["rev-parse", "--short", "HEAD"])?;
     print!("{}", text::describe_upgrade(&plan, &new.list, &before, &after));
+    let withdrawn_parts = current.parts_missing_from(&new);
+    if !withdrawn_parts.is_empty() {
+        print!("\n{}", text::describe_withdrawn(&withdrawn_parts, &after));
+    }
     if old_kind != new_kind {
         print!("\n{}", text::describe_switch(old_kind, new_kind));
     } else if plan.changes.contains_key(Layout::REQUIREMENTS) {

@@ -44,10 +44,28 @@ impl Starter {
         Ok(Starter { files, record, list })
     }
 
-    /// Returns the files of the `is_selected` parts.
-    fn files_of(&self, is_selected: impl Fn(&String) -> bool) -> BTreeSet<&str> {
-        let parts = self.list.parts.iter().filter(|part| is_selected(&part.lab));
+    /// Returns the files of these parts.
+    fn files_of(&self, labs: &[String]) -> BTreeSet<&str> {
+        let parts = self.list.parts.iter().filter(|part| labs.contains(&part.lab));
         parts.flat_map(|part| &part.files).map(String::as_str).collect()
+    }
+
+    /// Returns the parts that this starter includes, and the other one does not.
+    pub(super) fn parts_missing_from(&self, other: &Starter) -> Vec<String> {
+        let labs = self.list.parts.iter().map(|part| &part.lab);
+        labs.filter(|lab| other.list.part(lab).is_none()).cloned().collect()
+    }
+
+    /// Returns the parts whose solution this starter has, and the other one does not.
+    fn solutions_missing_from(&self, other: &Starter) -> Vec<String> {
+        let labs = self.record.solved.iter();
+        labs.filter(|lab| !other.record.solved.contains(lab)).cloned().collect()
+    }
+
+    /// Returns whether it has this file, but not as it was handed out.
+    fn is_edited(&self, path: &str) -> bool {
+        let current = self.files.get(path);
+        current.is_some() && !self.record.matches(path, current)
     }
 }
 
@@ -71,6 +89,7 @@ pub struct Plan {
 }
 
 /// The decision for a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Decision {
     /// The file stays as it is.
     Keep,
@@ -90,8 +109,8 @@ struct Upgrade<'a> {
     new: &'a Starter,
     /// The record of the new starter's actual files, which may have been edited since it was
     /// created.
-    record: KitRecord,
-    /// The files that students own in the old or the new kit.
+    actual: KitRecord,
+    /// The files that students own in the old or the new kit, and the edited ones of later parts.
     student_files: BTreeSet<&'a str>,
     /// The files of the parts whose solution the student has requested.
     requested_files: BTreeSet<&'a str>,
@@ -106,75 +125,72 @@ struct Upgrade<'a> {
 /// Returns an error if the solution of a requested part is not released.
 pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Result<Plan> {
     check_released(new, requested)?;
-    let new_solutions: Vec<&String> =
-        new.record.solved.iter().filter(|lab| !local.record.solved.contains(lab)).collect();
-    let mut solution_files = new.files_of(|lab| new_solutions.contains(&lab));
-    solution_files.extend(
-        local.files_of(|lab| local.record.solved.contains(lab) && !new.record.solved.contains(lab)),
-    );
-    let upgrade = Upgrade {
-        local,
-        new,
-        record: KitRecord::from_files(&new.files, new.record.solved.clone()),
-        student_files: new.list.files().into_iter().chain(local.list.files()).collect(),
-        requested_files: new.files_of(|lab| requested.contains(lab)),
-        solution_files,
-    };
+    let upgrade = Upgrade::new(local, new, requested);
 
-    // Decide on every file of the tree, the old kit and the new kit.
+    // Decide on every file, and note the decisions that the student must know about.
     let mut plan = Plan::default();
-    let mut record = upgrade.record.clone();
-    let paths: BTreeSet<&String> =
-        local.files.keys().chain(new.files.keys()).chain(local.record.files.keys()).collect();
-    for path in paths.into_iter().filter(|path| *path != kit_record::PATH) {
-        match upgrade.decide(path) {
-            // If `new` is the student's own repository, it has these edits too. Recording them as
-            // the original would let the next upgrade replace them, so use the hash that it states.
-            Decision::Keep if upgrade.is_edited(path) && path != LOCK_FILE => {
-                match new.record.files.get(path) {
-                    Some(hash) => record.files.insert(path.clone(), hash.clone()),
-                    None => record.files.remove(path),
-                };
-                continue;
-            }
-            Decision::Keep => continue,
-            Decision::KeepEdited => {
-                plan.kept_edits.push(path.clone());
-                continue;
-            }
-            Decision::Write => {}
-            Decision::Overwrite => plan.replaced_files.push(path.clone()),
-            Decision::AdoptSolution => plan.adopted_solutions.push(path.clone()),
+    for path in upgrade.paths() {
+        let decision = upgrade.decide(path);
+        match decision {
+            Decision::Keep | Decision::Write => {}
+            Decision::KeepEdited => plan.kept_edits.push(path.to_owned()),
+            Decision::Overwrite => plan.replaced_files.push(path.to_owned()),
+            Decision::AdoptSolution => plan.adopted_solutions.push(path.to_owned()),
         }
-        plan.changes.insert(path.clone(), new.files.get(path).cloned());
+        if !matches!(decision, Decision::Keep | Decision::KeepEdited) {
+            plan.changes.insert(path.to_owned(), new.files.get(path).cloned());
+        }
     }
 
-    // For the same reason, work that arrives from that repository is not recorded as a stub.
-    for (path, hash) in &mut record.files {
-        if upgrade.student_files.contains(path.as_str())
-            && let Some(stated) = new.record.files.get(path)
-        {
-            hash.clone_from(stated);
-        }
-    }
+    // Record the new kit, for the next upgrade.
+    let record = upgrade.next_record();
     if local.record != record {
         plan.changes.insert(kit_record::PATH.to_owned(), Some(record.to_text().into_bytes()));
     }
 
-    // Add the notes for the student.
-    let is_new = |lab: &String| local.list.parts.iter().all(|part| part.lab != *lab);
-    plan.parts = new.list.parts.iter().map(|part| part.lab.clone()).filter(is_new).collect();
-    plan.solutions =
-        new_solutions.into_iter().filter(|lab| !requested.contains(lab)).cloned().collect();
+    // Tell the student what is new, and what their files lack.
+    plan.parts = new.parts_missing_from(local);
+    plan.solutions = new.solutions_missing_from(local);
+    plan.solutions.retain(|lab| !requested.contains(lab));
     plan.missing_items = find_missing_items(local, new, &plan);
     Ok(plan)
 }
 
-impl Upgrade<'_> {
+impl<'a> Upgrade<'a> {
+    fn new(local: &'a Starter, new: &'a Starter, requested: &[String]) -> Upgrade<'a> {
+        let mut student_files = new.list.files();
+        student_files.extend(local.list.files());
+
+        // A student may work ahead, or have had a part that a later starter withdrew.
+        for path in local.list.later.iter().flat_map(|part| &part.files) {
+            if local.is_edited(path) {
+                student_files.insert(path);
+            }
+        }
+
+        let mut solution_files = new.files_of(&new.solutions_missing_from(local));
+        solution_files.extend(local.files_of(&local.solutions_missing_from(new)));
+        Upgrade {
+            local,
+            new,
+            actual: KitRecord::from_files(&new.files, new.record.solved.clone()),
+            student_files,
+            requested_files: new.files_of(requested),
+            solution_files,
+        }
+    }
+
+    /// Returns the files of the tree, the old kit and the new kit, except for the record.
+    fn paths(&self) -> BTreeSet<&'a str> {
+        let Upgrade { local, new, .. } = *self;
+        let paths = local.files.keys().chain(local.record.files.keys()).chain(new.files.keys());
+        paths.map(String::as_str).filter(|path| *path != kit_record::PATH).collect()
+    }
+
     fn decide(&self, path: &str) -> Decision {
         let current = self.local.files.get(path);
         let incoming = self.new.files.get(path);
-        if current == incoming || self.record.matches(path, current) {
+        if current == incoming || self.actual.matches(path, current) {
             return Decision::Keep;
         }
 
@@ -192,7 +208,7 @@ impl Upgrade<'_> {
 
         // Write a student's file only if it is missing or unedited. Solutions are installed only on
         // request, even in files that were never edited, and are never taken away.
-        let is_protected = self.is_edited(path) || self.solution_files.contains(path);
+        let is_protected = self.local.is_edited(path) || self.solution_files.contains(path);
         if incoming.is_none() || (current.is_some() && is_protected) {
             return Decision::Keep;
         }
@@ -207,7 +223,7 @@ impl Upgrade<'_> {
 
         // A file that has never been part of a kit is the student's own.
         let old_hash = self.local.record.files.get(path);
-        let new_hash = self.record.files.get(path);
+        let new_hash = self.actual.files.get(path);
         if old_hash.is_none() && new_hash.is_none() {
             return Decision::Keep;
         }
@@ -219,17 +235,36 @@ impl Upgrade<'_> {
 
         if old_hash == new_hash {
             Decision::KeepEdited
-        } else if self.is_edited(path) {
+        } else if self.local.is_edited(path) {
             Decision::Overwrite
         } else {
             Decision::Write
         }
     }
 
-    /// Returns whether the tree has this file, but not as it was handed out.
-    fn is_edited(&self, path: &str) -> bool {
-        let current = self.local.files.get(path);
-        current.is_some() && !self.local.record.matches(path, current)
+    /// Returns the record that the tree gets.
+    ///
+    /// `new` may be the student's own repository. Recording the work in it as the original would
+    /// let the next upgrade replace that work, so such files get the hash that its record states.
+    fn next_record(&self) -> KitRecord {
+        let stated = &self.new.record.files;
+        let mut record = self.actual.clone();
+        for path in self.paths() {
+            let is_kept_work = path != LOCK_FILE
+                && self.local.is_edited(path)
+                && self.decide(path) == Decision::Keep;
+            let may_bring_work =
+                self.student_files.contains(path) && self.new.files.contains_key(path);
+
+            if (is_kept_work || may_bring_work)
+                && let Some(hash) = stated.get(path)
+            {
+                record.files.insert(path.to_owned(), hash.clone());
+            } else if is_kept_work {
+                record.files.remove(path);
+            }
+        }
+        record
     }
 
     fn is_in_dropped_lab(&self, path: &str) -> bool {
@@ -260,7 +295,8 @@ fn find_missing_items(
     plan: &Plan,
 ) -> BTreeMap<String, Vec<String>> {
     let mut missing_items = BTreeMap::new();
-    for path in new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path)) {
+    let paths = BTreeSet::from_iter(new.list.all().flat_map(|part| &part.files));
+    for path in paths.into_iter().filter(|path| !plan.changes.contains_key(*path)) {
         let Some(required) = interface_of(new, path) else { continue };
         let Some(actual) = interface_of(local, path) else { continue };
         let messages = signatures::missing(&required, &actual);

@@ -49,6 +49,16 @@ pub(super) fn describe_upgrade(
     blocks.join("\n")
 }
 
+/// Warns that the upgrade in `commit` has removed these parts.
+pub(super) fn describe_withdrawn(parts: &[String], commit: &str) -> String {
+    let warning = paragraph(&format!(
+        "warning: the new starter does not include {}, which you had. Your work is kept. If you \
+         used an older starter by mistake, undo the upgrade:",
+        parts.join(", ")
+    ));
+    format!("{warning}  git revert {commit}\n")
+}
+
 /// Describes a change to another kind of starter.
 pub(super) fn describe_switch(old: Kind, new: Kind) -> String {
     let mut text = format!("This tree was {old}, and is now {new}. README.md has its first steps.");

@@ -326,3 +326,29 @@ pub(crate) fn an_interrupted_upgrade_can_be_repeated() {
     let (code, _, stderr) = labs(&student, &["upgrade", "../new"]);
     assert!(code == Some(0) && read(&student, "a.rs") == "stub", "{stderr}");
 }
+
+pub(crate) fn work_on_a_later_part_is_kept() {
+    let list = format!("{LIST}[[later]]\nlab = \"lab2b\"\nfiles = [\"b.rs\"]\n");
+    let old = starter(&list, &[], &[("b.rs", "pub fn append() {}")]);
+    let local = with_edits(&old, &[("b.rs", "pub fn append() { mine() }")]);
+    for files in [&[("b.rs", "pub fn append(term: u64) {}")][..], &[]] {
+        let new = starter(&list, &[], files);
+        let upgrade_plan = plan(&local, &new, &[]).expect("no solution was requested");
+        assert_eq!(changes(&upgrade_plan), [""; 0]);
+        assert_eq!(upgrade_plan.missing_items.len(), files.len());
+
+        // An unedited stub still follows the kit.
+        assert_eq!(changes(&plan(&old, &new, &[]).expect("no solution was requested")).len(), 1);
+    }
+}
+
+pub(crate) fn parts_that_an_older_starter_lacks_are_named() {
+    let (parent, student, _) = student_next_to_a_new_starter("1");
+    let later = format!("{LIST}[[later]]\nlab = \"lab2b\"\nfiles = [\"b.rs\"]\n");
+    for list in [LIST_WITH_BOTH_PARTS, LIST, LIST_WITH_BOTH_PARTS, &later] {
+        write(&parent.path().join("new"), labs::student_files::PATH, list);
+        let (_, stdout, stderr) = labs(&student, &["upgrade", "../new"]);
+        let is_named = stdout.contains("does not include lab2b");
+        assert_eq!(is_named, list != LIST_WITH_BOTH_PARTS, "{stdout}{stderr}");
+    }
+}
