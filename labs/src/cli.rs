@@ -362,7 +362,7 @@ pub struct StepArguments {
     pub what: Option<String>,
     /// Seed for the test run [default: 0].
     pub seed: Option<u64>,
-    /// Number of servers, unless a script sets it.
+    /// Number of servers in lab 2, unless a script sets it.
     #[arg(long, value_name = "COUNT", default_value = "3", value_parser = clap::value_parser!(u8).range(2..=5))]
     pub servers: u8,
     /// Export the page as a standalone file and exit.

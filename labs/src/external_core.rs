@@ -30,7 +30,7 @@ pub(crate) fn add_option(mut command: clap::Command) -> clap::Command {
 /// not necessary.
 pub fn restart_if_requested(matches: &ArgMatches) -> Option<Result<ExitCode, CliError>> {
     // Only some commands have the option.
-    let (_, options) = matches.subcommand()?;
+    let (command, options) = matches.subcommand()?;
     let Ok(Some(core)) = options.try_get_one::<String>(OPTION) else { return None };
 
     // Do not restart again in the restarted process.
@@ -40,7 +40,25 @@ pub fn restart_if_requested(matches: &ArgMatches) -> Option<Result<ExitCode, Cli
     if core.trim().is_empty() {
         return Some(Err(CliError::usage("--core needs a command, but it is blank")));
     }
+    if selects_other_labs(command, options) {
+        eprintln!("note: --core applies only to lab 2. The other tests do not run `{core}`");
+    }
     Some(restart(core))
+}
+
+/// Returns whether the command line selects tests outside lab 2.
+fn selects_other_labs(command: &str, options: &ArgMatches) -> bool {
+    let argument = match command {
+        "run" | "soak" => "labs",
+        "watch" | "stress" => "tests",
+        "replay" | "shrink" => "test",
+        _ => return false,
+    };
+    match options.get_many::<String>(argument) {
+        Some(mut names) => names.any(|name| !name.starts_with("lab2") && !name.ends_with(".toml")),
+        // Without a name, `watch` runs one part, and the other commands run all.
+        None => command != "watch",
+    }
 }
 
 fn restart(core: &str) -> Result<ExitCode, CliError> {

@@ -195,14 +195,15 @@ impl QuestionGenerator {
         let baseline = self.run_all_tests(UNCHANGED, |_| false)?;
         if let Some(failed_run) = baseline.iter().find(|line| line.verdict != RunVerdict::Pass) {
             return Err(CliError::usage(format!(
-                "your code fails {} with seed {}; a bug can be planted only in code that passes \
-                 all tests of the part",
+                "cannot plant a bug: {0} does not pass with seed {1} even without one. To see why, \
+                 run `cargo labs replay {0} {1}`",
                 failed_run.scenario, failed_run.seed
             )));
         }
         if let Some(name) = self.unfinished_test(&baseline) {
             return Err(CliError::usage(format!(
-                "your code times out in test {name}; fix that first"
+                "cannot plant a bug: the tests crashed or timed out before {name} had a result. To \
+                 see why, run `cargo labs run {name}`"
             )));
         }
         let mut numbers: Vec<usize> = (1..=self.program.changes.len()).collect();

@@ -64,10 +64,14 @@ pub fn main(
             "your code has changed since the script question was asked; {advice}"
         )));
     }
-    match script {
-        None => reveal(&generator, &question),
-        Some(script) => judge(&generator, question.number, script),
+    let mut exit_code = ExitCode::SUCCESS;
+    if let Some(script) = script {
+        exit_code = judge(&generator, question.number, script)?;
     }
+    if arguments.reveal {
+        reveal(&generator, &question);
+    }
+    Ok(exit_code)
 }
 
 /// Selects a change, shows it, and stores the question.
@@ -101,7 +105,7 @@ fn ask(
 
 /// Removes all unnecessary steps from the script, and prints the shortest version that still shows
 /// the difference.
-fn reveal(generator: &QuestionGenerator, question: &ScriptQuestion) -> Result<ExitCode, CliError> {
+fn reveal(generator: &QuestionGenerator, question: &ScriptQuestion) {
     let file = generator.temp_dir().join("short.script");
     let format_script = |steps: &[String]| {
         Script { head: question.example.head.clone(), steps: steps.to_vec() }.text()
@@ -115,7 +119,6 @@ fn reveal(generator: &QuestionGenerator, question: &ScriptQuestion) -> Result<Ex
     };
     let minimal_steps = ddmin(&question.example.steps, |steps| find_fork(steps).is_some());
     print!("{}", format_script(&minimal_steps));
-    Ok(ExitCode::SUCCESS)
 }
 
 /// Checks whether the student's script shows the effect of the change with this number.

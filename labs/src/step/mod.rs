@@ -84,13 +84,7 @@ struct Shared {
 /// Runs the command until the user stops it.
 pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
-    if let Some(steps) = arguments.what.as_deref().and_then(shard_steps) {
-        if arguments.export.is_some() || arguments.seed.is_some() {
-            return Err(CliError::usage(
-                "lab 6 is stepped in the terminal, from a fresh store: run `cargo labs step lab6`. \
-                 To inspect a test's run, use `cargo labs replay`",
-            ));
-        }
+    if let Some(steps) = shard_steps(arguments)? {
         return shards::main(&workspace, steps);
     }
 
@@ -152,12 +146,22 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     server.serve(move |request| shared.handle(&request, &script))
 }
 
-/// Returns the initial steps if `name` is lab 6 or a script for its sharded store.
-fn shard_steps(name: &str) -> Option<Vec<String>> {
-    match shards::read_script(Path::new(name)) {
-        None if name.starts_with("lab6") => Some(Vec::new()),
-        steps => steps,
+/// Returns the initial steps if the user has named lab 6 or a script for its sharded store.
+fn shard_steps(arguments: &StepArguments) -> Result<Option<Vec<String>>, CliError> {
+    let Some(name) = &arguments.what else { return Ok(None) };
+    let steps = shards::read_script(Path::new(name));
+    if steps.is_none() && !name.starts_with("lab6") {
+        return Ok(None);
     }
+
+    let is_known = steps.is_some() || crate::points::lab(name) == "lab6";
+    if !is_known || arguments.export.is_some() || arguments.seed.is_some() {
+        return Err(CliError::usage(
+            "lab 6 is stepped in the terminal, from a fresh store or an existing script: run \
+             `cargo labs step lab6`. To inspect a test's run, use `cargo labs replay`",
+        ));
+    }
+    Ok(Some(steps.unwrap_or_default()))
 }
 
 /// Returns the script for `name`, which is a trace, a script, a demo or a test.

@@ -79,6 +79,39 @@ fn scripts_of_lab_4_are_rejected_with_another_core() {
 }
 
 #[test]
+fn step_does_not_replace_a_test_or_a_missing_script_with_a_fresh_store() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    crate::write_file(directory.path(), "Cargo.toml", "[workspace]\n");
+    for (name, is_rejected) in
+        [("lab6a_03", true), ("lab6-mine.script", true), ("lab6", false), ("lab6b", false)]
+    {
+        let (_, stderr) = labs(&["step", name], directory.path());
+        assert_eq!(stderr.contains("from a fresh store"), is_rejected, "{name}: {stderr}");
+    }
+}
+
+#[test]
+fn tests_that_do_not_run_the_given_core_get_a_note() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    for (command, is_noted) in [
+        ("run", true),
+        ("stress lab2a lab4a", true),
+        ("replay lab3a_01 0", true),
+        ("run lab2", false),
+        ("replay shrunk.toml", false),
+        ("explore", false),
+    ] {
+        let arguments = Vec::from_iter(command.split(' ').chain(["--core", "./mine"]));
+        let (_, stderr) = labs(&arguments, directory.path());
+        assert_eq!(
+            stderr.contains("--core applies only to lab 2"),
+            is_noted,
+            "{command}: {stderr}"
+        );
+    }
+}
+
+#[test]
 fn commands_outside_a_workspace_fail() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     for arguments in [
