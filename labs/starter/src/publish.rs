@@ -8,6 +8,7 @@ use crate::added::AGENTS;
 use crate::cli::StarterArguments;
 use crate::course::{self, Course};
 use crate::{Contents, Handout, Style, generate, prebuilt, python, vendor, wheel};
+use jiff::Timestamp;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::git::Git;
@@ -46,17 +47,19 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
         files = prebuild(&workspace.root, files, arguments.add_tests.as_deref())?;
     }
     let list = StudentFiles::load(&workspace.root)?;
-    let Contents { included, solved } = handout.parts(&list)?;
+    let contents = handout.parts(&list)?;
     let needs_rust_raft =
-        included != Handout { style: Style::Guided, ..handout }.parts(&list)?.included;
+        contents.included != Handout { style: Style::Guided, ..handout }.parts(&list)?.included;
 
     let Written { file_count, repository_status } =
-        write(&workspace.root, out, &files, solved, arguments.vendor).map_err(|error| {
-            CliError::failed(format!(
-                "{error:#}. The directory {} is incomplete; delete it and try again",
-                out.display()
-            ))
-        })?;
+        write(&workspace.root, out, &files, &contents.solved, arguments.vendor).map_err(
+            |error| {
+                CliError::failed(format!(
+                    "{error:#}. The directory {} is incomplete; delete it and try again",
+                    out.display()
+                ))
+            },
+        )?;
 
     // Warn about what the starter lacks.
     if let Some(message) = kit_files::describe_left_out(&workspace.root)? {
@@ -80,6 +83,9 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
             "note: the labs after lab 2 need a Raft in Rust. To hand them out, add `--solved {}`\n",
             python::LAST_PART
         );
+    }
+    if let Some(warning) = course.and_then(|course| deadline_warning(&course, &contents)) {
+        println!("warning: {warning}\n");
     }
 
     print_summary(arguments, file_count);
@@ -110,6 +116,22 @@ fn prebuild(root: &Path, mut sources: Files, published: Option<&Path>) -> Result
     let prebuilt::Prebuilt { mut files, wheel_sources } = prebuilt::split(sources)?;
     files.extend(wheel::build(root, &wheel_sources)?);
     Ok(files)
+}
+
+/// Returns a warning if every deadline of the parts that students must solve has passed, as in a
+/// course file from an earlier term.
+fn deadline_warning(course: &Course, contents: &Contents) -> Option<String> {
+    let unsolved = contents.included.iter().filter(|part| !contents.solved.contains(part));
+    let last = *unsolved.filter_map(|part| course.rubric.deadlines.get(part)).max()?;
+    if last >= Timestamp::now() {
+        return None;
+    }
+    Some(format!(
+        "all deadlines in this starter have passed; the last was on {}. For a new term, change \
+         them in {} and create the starter again",
+        course.rubric.time_zone().to_datetime(last).date(),
+        course::PATH
+    ))
 }
 
 /// Says what was created, and what to do about the solutions in it.
@@ -219,7 +241,7 @@ fn write(
     course_root: &Path,
     out: &Path,
     files: &Files,
-    solved: Vec<String>,
+    solved: &[String],
     with_dependencies: bool,
 ) -> anyhow::Result<Written> {
     files::write(files, out)?;
@@ -238,7 +260,7 @@ fn write(
     let mut paths = files::paths_below(out)?;
     let kit_paths = paths.iter().filter(|path| !path.starts_with(kit_record::VENDOR_DIR)).cloned();
     let kit_files = files::read(out, kit_paths)?;
-    let record = KitRecord::from_files(&kit_files, solved).to_text().into_bytes();
+    let record = KitRecord::from_files(&kit_files, solved.to_vec()).to_text().into_bytes();
     files::write(&Files::from([(kit_record::PATH.to_owned(), record)]), out)?;
     paths.push(kit_record::PATH.to_owned());
     Ok(Written {

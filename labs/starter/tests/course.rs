@@ -166,8 +166,16 @@ fn a_rubric_overrides_only_what_it_repeats() {
 
 #[test]
 fn a_rubric_warns_that_its_zone_does_not_move_the_courses_deadlines() {
-    for (zone, is_noted) in [("America/Los_Angeles", true), ("Asia/Tokyo", true), ("UTC", false)] {
-        let folder = tree_with(&[("rubric.toml", format!("zone = '{zone}'").as_bytes())]);
+    for (zone, deadlines, is_noted) in [
+        ("America/Los_Angeles", "", true),
+        ("Asia/Tokyo", "", true),
+        ("UTC", "", false),
+        ("Asia/Tokyo", "deadline.lab2 = 2026-10-01T23:59:00", true),
+        ("Asia/Tokyo", "deadline = 2026-10-01T23:59:00", false),
+        ("Europe/Berlin", "deadline = 2026-10-01T23:59:00Z", false),
+    ] {
+        let text = format!("zone = '{zone}'\n{deadlines}");
+        let folder = tree_with(&[("rubric.toml", text.as_bytes())]);
         let path = folder.path().join("rubric.toml");
         let rubric = course(DEADLINE).rubric_for(&kit_tests(), Some(&path)).expect("it is valid");
         let has_note = rubric.notes.iter().any(|note| note.contains("`zone` has no effect"));

@@ -13,6 +13,7 @@ use std::process::Command;
 fn main() -> std::process::ExitCode {
     testkit::run(testkit::tests![
         a_starter_is_one_commit_that_can_be_upgraded,
+        a_starter_whose_deadlines_have_all_passed_gets_a_warning,
         invalid_output_directories_are_rejected,
         crates_are_vendored_from_the_courses_mirror,
     ])
@@ -52,6 +53,28 @@ fn a_starter_is_one_commit_that_can_be_upgraded() {
         git.run(&["rev-parse", "HEAD"]).expect("a commit")
     });
     assert_eq!(commits[0], commits[1], "equal sources give equal commits");
+}
+
+fn a_starter_whose_deadlines_have_all_passed_gets_a_warning() {
+    let tests_path = "grading/grader/src/runner/scenarios.jsonl";
+    let tests = std::fs::read_to_string(testkit::workspace_root().join(tests_path));
+    let tests = tests.expect("the list exists");
+    let past = "deadline = 1999-10-01T23:59:00Z";
+    let mixed = "[deadline]\nlab2a = 1999-10-01T23:59:00Z\nlab2b = 2999-10-01T23:59:00Z";
+    for (settings, options, has_warning) in [
+        (past, &[][..], true),
+        (mixed, &["--through", "lab2a"], true),
+        (mixed, &[], false),
+        (past, &["--solved", "lab2b"], false),
+        ("", &[], false),
+    ] {
+        let course = workspace(&[(tests_path, &tests), ("labs/course.toml", settings)]);
+        let arguments = [&["--out", "target/starter"], options].concat();
+        let (code, stdout, stderr) = starter(&arguments, course.path());
+        assert!(code == Some(0), "{stderr}");
+        let warning = "warning: all deadlines in this starter have passed";
+        assert_eq!(stdout.contains(warning), has_warning, "{settings} {options:?}: {stdout}");
+    }
 }
 
 fn invalid_output_directories_are_rejected() {

@@ -131,16 +131,12 @@ impl<'a> Reader<'a> {
         }
 
         // Read the time zone first. It applies to all deadlines, wherever it is in the file.
+        let earlier_zone = self.rubric.zone.clone();
         if let Some(item) = table.get("zone") {
-            let zone = Some(values::parse_zone(item)?);
-            if zone != self.rubric.zone && !self.rubric.deadlines.is_empty() {
-                let message = "`zone` has no effect on the deadlines of the course file. Set it \
-                               there, or repeat the deadlines here";
-                self.ineffective.push(invalid_value(item, message));
-            }
-            self.rubric.zone = zone;
+            self.rubric.zone = Some(values::parse_zone(item)?);
         }
 
+        let mut earlier_deadlines = std::mem::take(&mut self.rubric.deadlines);
         for (key, item) in table {
             if SETTINGS.contains(&key) {
                 self.read_setting(key, item)?;
@@ -148,6 +144,18 @@ impl<'a> Reader<'a> {
                 return Err(self.unknown_setting(key, item, table.key(key).and_then(Key::span)));
             }
         }
+
+        // Keep the deadlines that this file does not repeat. They were read in the earlier zone.
+        earlier_deadlines.retain(|part, _| !self.rubric.deadlines.contains_key(part));
+        if let Some(item) = table.get("zone")
+            && self.rubric.zone != earlier_zone
+            && !earlier_deadlines.is_empty()
+        {
+            let message = "`zone` has no effect on the deadlines of the course file. Set it there, \
+                           or repeat the deadlines here";
+            self.ineffective.push(invalid_value(item, message));
+        }
+        self.rubric.deadlines.extend(earlier_deadlines);
 
         self.set_points()?;
         for (key, item) in table {
