@@ -80,7 +80,8 @@ pub enum Command {
     /// run.
     #[command(
         after_help = "Example:\n  cargo kit shrink --only 12\n\nExit codes: 0 the reference passes \
-                      every shrunk run; 1 it does not; 2 the command could not run."
+                      every shrunk run; 1 it does not, or a mutant gave no verdict; 2 the command \
+                      could not run."
     )]
     Shrink(ShrinkArguments),
     /// Record each demo with its mutant and with the reference, or check that the recordings are up

@@ -372,12 +372,7 @@ pub fn select<T>(
     requested: &[String],
     kind: &str,
 ) -> Result<Vec<T>, CliError> {
-    // Only the number counts, so a mutant's former name still selects it.
-    let number_of = |name: &str| name.split('-').next()?.parse::<u32>().ok();
-    let is_match = |item: &T, name: &str| {
-        id_of(item) == name
-            || number_of(name).is_some_and(|number| number_of(id_of(item)) == Some(number))
-    };
+    let is_match = |item: &T, name: &str| is_named(id_of(item), name);
     for name in requested {
         if !items.iter().any(|item| is_match(item, name)) {
             let ids: Vec<String> = items.iter().map(|item| id_of(item).to_owned()).collect();
@@ -392,6 +387,26 @@ pub fn select<T>(
     let is_selected =
         |item: &T| requested.is_empty() || requested.iter().any(|name| is_match(item, name));
     Ok(items.into_iter().filter(is_selected).collect())
+}
+
+/// Only the number counts, so a mutant's former name still selects it.
+fn is_named(id: &str, name: &str) -> bool {
+    let number_of = |name: &str| name.split('-').next()?.parse::<u32>().ok();
+    id == name || number_of(name).is_some_and(|number| number_of(id) == Some(number))
+}
+
+/// Prints a note for each name given with `--only` that is not among the `ids` that will run.
+pub(crate) fn note_skipped<'a>(
+    requested: &[String],
+    ids: impl Iterator<Item = &'a String>,
+    reason: &str,
+) {
+    let ids = Vec::from_iter(ids);
+    for name in requested {
+        if !ids.iter().any(|id| is_named(id, name)) {
+            eprintln!("note: skipping `{name}`: {reason}");
+        }
+    }
 }
 
 /// Keeps the mutants or variants whose package has a scenario with one of these texts in its name.

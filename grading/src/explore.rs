@@ -29,6 +29,8 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
             "none of these mutants has `explore = \"BOUNDS\"`, so there is nothing to explore",
         ));
     }
+    let ids = mutants.iter().map(|mutant| &mutant.id);
+    corpus::note_skipped(&arguments.only, ids, "it has no `explore` field");
 
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
     let reference = tree.build_reference(DEFAULT_PACKAGE)?;

@@ -276,6 +276,12 @@ impl Finding {
         }
     }
 
+    /// Returns whether the grader would fail the test. It leaves a crash of the test program to the
+    /// staff, because the machine may have caused it.
+    pub fn costs_points(&self) -> bool {
+        self.kills() && matches!(self.observation, Observation::Failed(_))
+    }
+
     /// Returns what detected the bug: a rule's id, `scenario` for one of the scenario's own
     /// expectations, or how the run ended.
     pub fn label(&self) -> String {

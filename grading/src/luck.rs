@@ -28,7 +28,7 @@ pub fn check(
     limits: Limits,
 ) -> Result<Luck, CliError> {
     let finding_in = |scenario: &Listed| {
-        findings.iter().find(|finding| finding.scenario == scenario.name && costs_points(finding))
+        findings.iter().find(|finding| finding.scenario == scenario.name && finding.costs_points())
     };
     let mut scenarios = attempt::all_scenarios(suites);
     for (_, scenario) in &scenarios {
@@ -81,16 +81,11 @@ fn first_failure(
 ) -> Result<Option<usize>, CliError> {
     for (index, (binary, scenario)) in scenarios.iter().enumerate() {
         let finding = attempt::run_one(binary, scenario, seeds.clone(), limits.per_run)?.finding;
-        if finding.as_ref().is_some_and(costs_points) {
+        if finding.as_ref().is_some_and(Finding::costs_points) {
             return Ok(Some(index));
         }
     }
     Ok(None)
-}
-
-/// Every test in which the judge finds a bug costs points.
-fn costs_points(finding: &Finding) -> bool {
-    finding.kills() && matches!(finding.observation, Observation::Failed(_))
 }
 
 /// Returns a sentence that counts the outcomes, or `None` if there are none.

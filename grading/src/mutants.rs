@@ -26,6 +26,8 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
         &course.files,
         &arguments.scenario,
     )?;
+    let ids = mutants.iter().map(|mutant| &mutant.id);
+    corpus::note_skipped(&arguments.only, ids, "--scenario selects no test of its package");
     if arguments.check {
         return check(&course, &mutants);
     }

@@ -5,10 +5,11 @@
 //! reference then fails as well, shrinking has broken the scenario itself, and the shrunk run
 //! proves nothing about the bug.
 
+use crate::attempt;
 use crate::bench::{self, BenchConfig, Course, TestBench};
 use crate::cli::ShrinkArguments;
 use crate::corpus::{self, Mutant};
-use crate::json_lines::{Finding, Observation};
+use crate::json_lines::Finding;
 use crate::parallel;
 use labs::cli::Format;
 use labs::error::CliError;
@@ -35,7 +36,8 @@ pub struct ShrinkResult {
     /// Why there is no shrunk run.
     #[serde(rename = "why_not", default, skip_serializing_if = "Option::is_none")]
     pub skip_reason: Option<String>,
-    /// Whether the reference passes with the same plan.
+    /// Whether the reference passes with the same plan. False if that is unknown, and true if there
+    /// is nothing to shrink.
     #[serde(rename = "sound")]
     pub is_sound: bool,
     /// Wall-clock time spent shrinking, in milliseconds.
@@ -53,6 +55,11 @@ impl ShrinkResult {
             duration_ms: 0,
         }
     }
+
+    fn not_judged(mutant: &Mutant, cause: &str) -> ShrinkResult {
+        let reason = format!("NOT JUDGED: {cause}");
+        ShrinkResult { is_sound: false, ..ShrinkResult::skipped(mutant, reason) }
+    }
 }
 
 /// Runs the command.
@@ -67,6 +74,8 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     if mutants.is_empty() {
         return Err(CliError::usage("no mutants selected; choose others with --only or --package"));
     }
+    let ids = mutants.iter().map(|mutant| &mutant.id);
+    corpus::note_skipped(&arguments.only, ids, "it is equivalent, or in another package");
 
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
@@ -111,27 +120,50 @@ fn shrink_mutant(
             return Err(CliError::failed(format!("{} does not compile:\n{errors}", mutant.id)));
         }
     };
-    let Some(FailingRun { suite, scenario, seed, .. }) =
-        find_failing_run(&suites, mutant, arguments)?
-    else {
-        let reason = format!("no seeded scenario fails as expected with {} seeds", arguments.seeds);
-        return Ok(ShrinkResult::skipped(mutant, reason));
+    check(mutant, &suites, &bench.reference[&mutant.package], arguments)
+}
+
+/// Shrinks a failing run of the mutant's `suites`, and runs the result on the `reference`.
+///
+/// # Errors
+/// Returns an error if the reference cannot be started, or crashes.
+pub fn check(
+    mutant: &Mutant,
+    suites: &[Suite],
+    reference: &[Suite],
+    arguments: &ShrinkArguments,
+) -> Result<ShrinkResult, CliError> {
+    let FailingRun { suite, scenario, seed, .. } = match find_failing_run(suites, mutant, arguments)
+    {
+        Ok(Some(run)) => run,
+        Ok(None) => {
+            let seeds = arguments.seeds;
+            let reason = format!("{seeds} seeds give no expected failure that can be shrunk");
+            return Ok(ShrinkResult::skipped(mutant, reason));
+        }
+        Err(error) => return Ok(ShrinkResult::not_judged(mutant, &error.message)),
     };
 
     let started_at = Instant::now();
     let shrunk = match suite.binary.shrink(&scenario, seed, None) {
         Ok(shrunk) => shrunk,
-        Err(error) => return Ok(ShrinkResult::skipped(mutant, error.message)),
+        Err(error) => return Ok(ShrinkResult::not_judged(mutant, &error.message)),
     };
     let duration_ms = elapsed_ms(started_at);
 
     // The shrunk run says nothing about the bug if the reference fails it in the same way.
     let plan = Schedule::from_shrunk(&shrunk, None).plan;
     let mut is_sound = false;
-    for Suite { binary, scenarios } in &bench.reference[&mutant.package] {
+    for Suite { binary, scenarios } in reference {
         if scenarios.iter().any(|candidate| candidate.name == scenario) {
-            let key = binary.run_with_plan((&scenario, seed), &plan, "nothing", None)?.key;
-            is_sound = key.as_ref() != Some(&shrunk.key);
+            let run = binary.run_with_plan((&scenario, seed), &plan, "nothing", None)?;
+            is_sound = run.key.as_ref() != Some(&shrunk.key);
+            if let Some(finding) = attempt::failure(run)
+                && !finding.costs_points()
+            {
+                let cause = format!("the reference gave no verdict: {}", finding.message());
+                return Ok(ShrinkResult::not_judged(mutant, &cause));
+            }
         }
     }
 
@@ -184,6 +216,7 @@ fn find_failing_run<'a>(
 }
 
 /// Runs a scenario until a seed fails. Returns the failure and the number of events in its run.
+/// A run without a verdict is an error.
 fn first_failure(
     suite: &Suite,
     scenario: &str,
@@ -196,22 +229,23 @@ fn first_failure(
         traces: Traces::Never,
     };
 
-    let mut failure = None;
-    suite.binary.run_within(&request, Some(RUN_TIMEOUT), |line| {
-        if line.verdict == RunVerdict::Fail
-            && let Some(cause) = line.cause
-            && cause.kind != CauseKind::NotImplemented
-        {
-            let finding = Finding {
-                scenario: line.scenario,
-                seeds: line.seed + 1,
-                observation: Observation::Failed(cause),
-                report: None,
-            };
-            failure = Some((finding, line.events));
+    let lines = attempt::run_to_end(&suite.binary, &request, Some(RUN_TIMEOUT))
+        .map_err(|error| CliError::failed(format!("{scenario}: {error}")))?;
+    for line in lines {
+        // `cargo labs shrink` refuses runs that get stuck or cannot be repeated.
+        let is_stuck = line.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Stuck);
+        if is_stuck || line.verdict == RunVerdict::NotReproducible {
+            continue;
         }
-    })?;
-    Ok(failure)
+
+        let event_count = line.events;
+        let Some(finding) = attempt::failure(line) else { continue };
+        if !finding.costs_points() {
+            return Err(CliError::failed(format!("{scenario}: {}", finding.message())));
+        }
+        return Ok(Some((finding, event_count)));
+    }
+    Ok(None)
 }
 
 /// Returns a row for each mutant, followed by the medians. The text is at most 100 columns wide.
@@ -252,7 +286,7 @@ fn medians(results: &[ShrinkResult]) -> String {
         median_change("clients", &runs, |size| size.clients),
     ];
     let shrunk = results.iter().filter(|result| result.shrunk.is_some());
-    let duration_ms = median(shrunk.map(|result| result.duration_ms).collect());
+    let duration_ms = median(shrunk.clone().map(|result| result.duration_ms).collect());
 
     format!(
         "\n{} of {} mutants shrunk. Medians: {}; {} runs, {:.1} s.\nThe reference fails in the \
@@ -262,7 +296,7 @@ fn medians(results: &[ShrinkResult]) -> String {
         sizes.join(", "),
         median(runs.iter().map(|run| run.runs).collect()),
         duration_ms as f64 / 1e3,
-        results.iter().filter(|result| !result.is_sound).count(),
+        shrunk.filter(|result| !result.is_sound).count(),
     )
 }
 

@@ -129,6 +129,8 @@ fn selected_variants(
         &course.files,
         &arguments.scenario,
     )?;
+    let ids = variants.iter().map(|variant| &variant.id);
+    corpus::note_skipped(&arguments.only, ids, "--under or --scenario excludes it");
     Ok(variants)
 }
 

@@ -4,8 +4,9 @@
 use anyhow::bail;
 use grading::attempt::{self, Attempt, Limits};
 use grading::bench::{self, Build};
+use grading::cli::ShrinkArguments;
 use grading::json_lines::{Finding, Luck, Observation, SkippedRuns};
-use grading::luck;
+use grading::{luck, shrink};
 use labs::run::Suite;
 use labs::targets::{Binary, Request, Seeds, Traces};
 use mutants::tree::BuildOutcome;
@@ -25,6 +26,10 @@ fn main() -> ExitCode {
             sufficient_findings_skip_the_remaining_runs,
         ),
         test("missing_runs_are_an_error", missing_runs_are_an_error),
+        test(
+            "shrinking_without_a_verdict_is_not_a_pass",
+            shrinking_without_a_verdict_is_not_a_pass,
+        ),
         test("the_total_time_limit_applies", the_total_time_limit_applies),
         test("every_set_of_seeds_must_catch_a_mutant", every_set_of_seeds_must_catch_a_mutant),
     ];
@@ -127,6 +132,8 @@ fn a_crash_or_hang_does_not_affect_other_scenarios() -> anyhow::Result<()> {
     let expected = expected
         .map(|(name, seeds, label, kills)| (name.to_owned(), seeds, label.to_owned(), kills));
     assert_eq!(findings.iter().map(summarize).collect::<Vec<_>>(), expected);
+    let costs_points = Vec::from_iter(findings.iter().map(Finding::costs_points));
+    assert_eq!(costs_points, [false, true, false, true]);
     assert_eq!((runs, skipped), (5 + 2 + 4 + 1 + 1 + 5, None));
     let Observation::Died(message) = &findings[0].observation else {
         bail!("{:?}", findings[0]);
@@ -156,6 +163,27 @@ fn missing_runs_are_an_error() -> anyhow::Result<()> {
         trial_without_scenarios(vec![Suite { scenarios: vec![], ..suite() }]),
     ];
     assert_eq!(results, [Some(3), None, None, None, None]);
+    Ok(())
+}
+
+fn shrinking_without_a_verdict_is_not_a_pass() -> anyhow::Result<()> {
+    let mutant = toml_edit::de::from_str("sentence = ''\npaper = ''\nexpect = ['E3']")?;
+    let arguments = ShrinkArguments {
+        only: Vec::new(),
+        package: None,
+        largest: false,
+        seeds: 5.try_into()?,
+        jobs: None,
+        format: labs::cli::Format::Human,
+    };
+    for (numbers, is_sound) in [("01 03", true), ("02", false), ("01 02 03", false)] {
+        let mut suite = suite();
+        suite.scenarios.retain(|scenario| numbers.contains(&scenario.name[6..8]));
+        let result = shrink::check(&mutant, &[suite], &[], &arguments)?;
+        assert_eq!(result.is_sound, is_sound, "{result:?}");
+        let text = shrink::render_text(&[result]);
+        assert!(text.contains("in the same way on 0 of"), "{text}");
+    }
     Ok(())
 }
 

@@ -54,7 +54,7 @@ pub(super) enum Outcome {
         /// The first such run.
         first_difference: Option<RunId>,
     },
-    /// The run timed out without a verdict.
+    /// A run gave no verdict, for example because the program crashed or timed out.
     NotJudged(Box<Finding>),
 }
 
@@ -179,7 +179,7 @@ impl<'a> Runner<'a> {
     /// Returns the outcome for a finding. A kill is counted, so that its scenario runs earlier for
     /// the next mutants of this function.
     fn record_finding(&self, mutant: &GeneratedMutant, finding: Finding) -> Outcome {
-        if !finding.kills() {
+        if !finding.costs_points() {
             return Outcome::NotJudged(Box::new(finding));
         }
         let mut kill_counts = self.kill_counts.lock().expect("counting does not panic");

@@ -67,7 +67,7 @@ enum Category {
 /// The categories of the mutants in a table, by the name of their row.
 type Categories<'a> = BTreeMap<&'a str, Vec<Category>>;
 
-/// Returns the tables, and a line for each surviving mutant without an explanation.
+/// Returns the tables, and a line for each mutant that is neither caught nor explained.
 pub(super) fn render_text(
     rows: &[(GeneratedMutant, Outcome)],
     sources: &Sources,
@@ -86,7 +86,11 @@ pub(super) fn render_text(
                 missed += &missed_line(generated, first_difference.as_ref(), sources);
                 Category::Missed
             }
-            Outcome::NotJudged(_) => Category::NotJudged,
+            Outcome::NotJudged(finding) => {
+                let change = describe(generated, sources);
+                missed += &format!("{change} (not judged: {})\n", finding.message());
+                Category::NotJudged
+            }
         };
         by_part.entry(&generated.lab).or_default().push(category);
         by_kind.entry(generated.mutant.kind.name()).or_default().push(category);
@@ -128,7 +132,11 @@ fn missed_line(
         Some(RunId { scenario, seed }) => format!("different trace in {scenario}, seed {seed}"),
         None => "identical traces".to_owned(),
     };
+    format!("{} ({traces})\n", describe(generated, sources))
+}
+
+fn describe(generated: &GeneratedMutant, sources: &Sources) -> String {
     let GeneratedMutant { path, function, mutant, .. } = generated;
     let change = mutant.describe(sources.text(path));
-    format!("{path}:{} {function}: {change} ({traces})\n", mutant.line)
+    format!("{path}:{} {function}: {change}", mutant.line)
 }

@@ -171,6 +171,14 @@ fn selected_mutants(files: &Files, arguments: &ReportsArguments) -> Result<Vec<M
             id = mutant.id
         )));
     }
+    if let Some(name) = &arguments.scenario {
+        for package in corpus::packages(mutants.iter().map(|mutant| &mutant.package)) {
+            let names = Vec::from_iter(corpus::scenarios(files, &package));
+            if !names.contains(name) {
+                return Err(CliError::usage(labs::suggest::unknown_test(name, &names)));
+            }
+        }
+    }
     if mutants.is_empty() {
         return Err(CliError::usage(format!(
             "{REPORTS_DIR} has no reports; select mutants with --only"

@@ -15,3 +15,11 @@ fn a_workspace_is_required() {
         "{output}"
     );
 }
+
+#[test]
+fn a_misspelled_scenario_is_not_blamed_on_the_mutant() {
+    let mut kit = Command::new(testkit::built_program("kit"));
+    let result = kit.args(["reports", "--only", "1", "--scenario", "lab2a_01"]).output();
+    let output = String::from_utf8(result.expect("the command starts").stderr).expect("UTF-8");
+    assert!(output.starts_with("error: unknown test `lab2a_01`; did you mean"), "{output}");
+}
