@@ -1,6 +1,6 @@
 //! Tests TLS with certificates from the same CA, from a different CA, and with no certificate.
 
-use kv_cluster::tls::certificates::{Holder, holders, make, renew};
+use kv_cluster::tls::certificates::{Holder, current_year, holders, make, renew};
 use kv_cluster::tls::{ANY_SERVER, Expiry, Files, Tls, server_name};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -49,8 +49,8 @@ async fn certificates_must_match_authority_and_server() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let other_folder = tempfile::tempdir().expect("a temporary directory");
     let holders = [holder("s1", true), holder("s2", true), holder("client", false)];
-    make(folder.path(), &holders, 2026).expect("the certificates are created");
-    make(other_folder.path(), &holders, 2026).expect("the certificates are created");
+    make(folder.path(), &holders, current_year()).expect("the certificates are created");
+    make(other_folder.path(), &holders, current_year()).expect("the certificates are created");
     let [s1, s2, client] = ["s1", "s2", "client"].map(|name| load_tls(folder.path(), name));
 
     assert_eq!(handshake(&s1, &s2, &server_name("s2")).await, Some(true));
@@ -78,7 +78,7 @@ fn unusable_certificates_are_rejected_at_startup() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let other_folder = tempfile::tempdir().expect("a temporary directory");
     for folder in [&folder, &other_folder] {
-        make(folder.path(), &[holder("s1", true), holder("kv", false)], 2026)
+        make(folder.path(), &[holder("s1", true), holder("kv", false)], current_year())
             .expect("the certificates are created");
     }
     let check = |server| {
@@ -102,7 +102,7 @@ fn certificates_without_server_names_are_rejected() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     // A certificate from a corporate CA would look like this.
     let hosts = vec!["kv1.company.example".to_owned(), "10.0.0.1".to_owned()];
-    make(folder.path(), &[Holder { name: "s1".to_owned(), server: false, hosts }], 2026)
+    make(folder.path(), &[Holder { name: "s1".to_owned(), server: false, hosts }], current_year())
         .expect("the certificates are created");
     let error = load_tls(folder.path(), "s1")
         .check_server("s1")
@@ -119,7 +119,7 @@ fn certificates_without_server_names_are_rejected() {
 /// it loaded them.
 async fn reloads_after(change: impl Fn(&Path)) -> bool {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    make(folder.path(), &[holder("s1", true), holder("s2", true)], 2026)
+    make(folder.path(), &[holder("s1", true), holder("s2", true)], current_year())
         .expect("the certificates are created");
     let [s1, s2] = ["s1", "s2"].map(|name| load_tls(folder.path(), name));
     let before = s1.expiry();
@@ -157,7 +157,7 @@ async fn invalid_certificates_never_replace_valid_ones() {
     let install_without_key = |folder: &Path| copy(folder, folder, &[("s2.pem", "s1.pem")]);
     let install_foreign_certificate = |folder: &Path| {
         let other_folder = tempfile::tempdir().expect("a temporary directory");
-        make(other_folder.path(), &[holder("s1", true)], 2026)
+        make(other_folder.path(), &[holder("s1", true)], current_year())
             .expect("the certificates are created");
         copy(other_folder.path(), folder, &files);
     };
@@ -165,9 +165,9 @@ async fn invalid_certificates_never_replace_valid_ones() {
         std::fs::write(folder.join("s1.pem"), "-----BEGIN").expect("the file is replaced")
     };
     let reloaded = tokio::join!(
-        reloads_after(issue_for_year(2025)),
-        reloads_after(issue_for_year(2000)),
-        reloads_after(issue_for_year(2100)),
+        reloads_after(issue_for_year(current_year() - 1)),
+        reloads_after(issue_for_year(current_year() - 20)),
+        reloads_after(issue_for_year(current_year() + 20)),
         reloads_after(install_other_certificate),
         reloads_after(install_without_key),
         reloads_after(install_foreign_certificate),
@@ -179,7 +179,7 @@ async fn invalid_certificates_never_replace_valid_ones() {
 #[tokio::test]
 async fn renewal_keeps_key_and_names() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    make(folder.path(), &[holder("s1", true), holder("kv", false)], 2020)
+    make(folder.path(), &[holder("s1", true), holder("kv", false)], current_year() - 6)
         .expect("the certificates are created");
     let s1 = load_tls(folder.path(), "s1");
     let key = folder.path().join("s1-key.pem");
@@ -187,7 +187,9 @@ async fn renewal_keeps_key_and_names() {
     let old_holders = holders(folder.path()).expect("the directory is readable");
     assert_eq!(old_holders, [holder("kv", false), holder("s1", true)]);
     assert_eq!(
-        renew(folder.path(), &old_holders, 2026).expect("the certificates are created").len(),
+        renew(folder.path(), &old_holders, current_year())
+            .expect("the certificates are created")
+            .len(),
         2
     );
     assert_eq!(std::fs::read(&key).expect("a key"), old_key);
@@ -199,7 +201,7 @@ async fn renewal_keeps_key_and_names() {
     std::fs::remove_file(&key).expect("the key exists");
     let read_client_cert = || std::fs::read(folder.path().join("kv.pem")).expect("a certificate");
     let before = read_client_cert();
-    renew(folder.path(), &old_holders, 2027).expect_err("a key is missing");
+    renew(folder.path(), &old_holders, current_year() + 1).expect_err("a key is missing");
     assert_eq!(read_client_cert(), before);
 }
 
@@ -209,12 +211,12 @@ fn renewal_keeps_the_rest_of_a_file() -> std::io::Result<()> {
         let folder = tempfile::tempdir()?;
         let path = folder.path();
         let read = |name| std::fs::read_to_string(path.join(name));
-        make(path, &[holder("s1", true)], 2020)?;
+        make(path, &[holder("s1", true)], current_year() - 6)?;
         let old = read("s1.pem")? + &read(appended)?;
         std::fs::write(path.join("s1.pem"), &old)?;
         let permissions = path.join("s1.pem").metadata()?.permissions();
 
-        renew(path, &holders(path)?, 2026)?;
+        renew(path, &holders(path)?, current_year())?;
         assert!(read("s1.pem")? != old && read("s1.pem")?.ends_with(&read(appended)?));
         assert_eq!(path.join("s1.pem").metadata()?.permissions(), permissions);
         load_tls(path, "s1");
@@ -226,7 +228,7 @@ fn renewal_keeps_the_rest_of_a_file() -> std::io::Result<()> {
 fn a_copy_of_an_authority_is_not_renewed() -> std::io::Result<()> {
     let folder = tempfile::tempdir()?;
     let path = folder.path();
-    make(path, &[holder("s1", true)], 2026)?;
+    make(path, &[holder("s1", true)], current_year())?;
     std::fs::copy(path.join("ca.pem"), path.join("old.pem"))?;
     std::fs::copy(path.join("ca-key.pem"), path.join("old-key.pem"))?;
     assert_eq!(holders(path)?, [holder("s1", true)]);
@@ -237,17 +239,18 @@ fn a_copy_of_an_authority_is_not_renewed() -> std::io::Result<()> {
 fn files_may_start_with_a_byte_order_mark() -> std::io::Result<()> {
     let folder = tempfile::tempdir()?;
     let server = [holder("s1", true)];
-    for file in make(folder.path(), &server, 2026)? {
+    for file in make(folder.path(), &server, current_year())? {
         std::fs::write(&file, format!("\u{feff}{}", std::fs::read_to_string(&file)?))?;
     }
     load_tls(folder.path(), "s1");
-    renew(folder.path(), &server, 2026).map(drop)
+    renew(folder.path(), &server, current_year()).map(drop)
 }
 
 #[tokio::test]
 async fn plain_http_clients_get_an_explanation() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
+    make(folder.path(), &[holder("s1", true)], current_year())
+        .expect("the certificates are created");
     let (mut caller, socket) = duplex(1 << 16);
     caller
         .write_all(b"GET /kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n")
@@ -271,7 +274,8 @@ async fn plain_http_clients_get_an_explanation() {
 #[tokio::test]
 async fn response_arrives_while_the_request_is_still_being_sent() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
+    make(folder.path(), &[holder("s1", true)], current_year())
+        .expect("the certificates are created");
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("a port");
     let caller = async {
@@ -323,20 +327,22 @@ fn certificate_expiry_is_reported() {
 fn existing_authority_is_reused_and_no_file_overwritten() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     assert_eq!(
-        make(folder.path(), &[holder("s1", true)], 2026)
+        make(folder.path(), &[holder("s1", true)], current_year())
             .expect("the certificates are created")
             .len(),
         4
     );
     assert_eq!(
-        make(folder.path(), &[holder("s2", true)], 2026)
+        make(folder.path(), &[holder("s2", true)], current_year())
             .expect("the certificates are created")
             .len(),
         2
     );
-    let second_attempt = make(folder.path(), &[holder("s3", true), holder("s2", true)], 2026)
-        .expect_err("the files already exist");
-    make(folder.path(), &[holder("s3", true)], 2026).expect("the failure has left no files");
+    let second_attempt =
+        make(folder.path(), &[holder("s3", true), holder("s2", true)], current_year())
+            .expect_err("the files already exist");
+    make(folder.path(), &[holder("s3", true)], current_year())
+        .expect("the failure has left no files");
     assert!(second_attempt.to_string().contains("s2-key.pem"), "{second_attempt}");
     load_tls(folder.path(), "s1");
     let missing_path = folder.path().join("nobody.pem");

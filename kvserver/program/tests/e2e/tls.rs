@@ -16,7 +16,7 @@ fn a_server_with_certificates_serves_clients_and_health_checks() {
     let mut cluster = Cluster::new(1);
     let make_holder =
         |name: &str, server| Holder { name: name.to_owned(), server, hosts: Vec::new() };
-    make(cluster.folder(), &[make_holder("s1", true), make_holder("kv", false)], 2026)
+    make(cluster.folder(), &[make_holder("s1", true), make_holder("kv", false)], current_year())
         .expect("certificates");
     for check in [
         servers_require_a_client_certificate,

@@ -1,14 +1,14 @@
 //! Integration with the deployment environment: manual pages, Compose and Kubernetes.
 
 use crate::support::{kvserver, output};
-use kv_cluster::certificates::{Holder, make};
+use kv_cluster::certificates::{Holder, current_year, make};
 use std::fs;
 use std::path::Path;
 
 fn create_certificates(folder: &Path, servers: &[&str]) {
     let holder_for =
         |name: &&str| Holder { name: (*name).to_owned(), server: true, hosts: Vec::new() };
-    make(folder, &servers.iter().map(holder_for).collect::<Vec<_>>(), 2026)
+    make(folder, &servers.iter().map(holder_for).collect::<Vec<_>>(), current_year())
         .expect("the certificates are created");
 }
 

@@ -1,7 +1,7 @@
 //! Where settings come from, and how invalid ones are reported.
 
 use crate::support::{kvserver, output};
-use kv_cluster::certificates::{Holder, make};
+use kv_cluster::certificates::{Holder, current_year, make};
 use std::fs;
 use std::net::TcpListener;
 use std::process::Command;
@@ -368,7 +368,7 @@ fn example_settings_are_valid_on_every_server() {
         make(
             folder.path(),
             &[Holder { name: id.to_owned(), server: true, hosts: Vec::new() }],
-            2026,
+            current_year(),
         )
         .expect("the certificates are created");
         let settings = include_str!("../../deploy/node.yaml")
