@@ -78,22 +78,23 @@ impl Cluster {
     }
 
     fn no_leader_failure(&self, servers: &[Server], within_ms: u64) -> Expectation {
-        let is_leader = |server: &Server| {
-            let state = self.state(*server).filter(|state| state.role == Role::Leader)?;
-            Some((state.term, *server))
-        };
-        let terms = servers.iter().filter_map(|server| self.state(*server)).map(|state| state.term);
-        let wait_text = format_ms(within_ms);
         // If there are several leaders, the one with the highest term is the current one.
-        let leader = servers.iter().filter_map(is_leader).max();
-        let find_unreached_follower = |(term, leader): &(Term, Server)| {
-            servers
-                .iter()
-                .copied()
-                .find(|other| other != leader && !self.has_sent(*leader, *other, *term))
-        };
+        let mut highest_term = 0;
+        let mut leader = None;
+        for &server in servers {
+            let Some(state) = self.state(server) else { continue };
+            highest_term = highest_term.max(state.term);
+            if state.role == Role::Leader {
+                leader = leader.max(Some((state.term, server)));
+            }
+        }
+
+        // A server cannot follow a leader that has never contacted it.
+        let wait_text = format_ms(within_ms);
         if let Some((term, leader)) = leader
-            && let Some(other) = find_unreached_follower(&(term, leader))
+            && let Some(&other) = servers
+                .iter()
+                .find(|&&other| other != leader && !self.has_sent(leader, other, term))
         {
             return unmet(
                 "§5.2",
@@ -108,12 +109,12 @@ impl Cluster {
                 self.last_records(&[leader, other]),
             );
         }
+
         let problem = match leader {
             None => format!(
                 "None of {} is the leader after {wait_text} without faults; the highest term is \
-                 {}.",
-                list(servers),
-                terms.max().unwrap_or(0)
+                 {highest_term}.",
+                list(servers)
             ),
             Some((_, leader)) => {
                 format!(
@@ -167,26 +168,18 @@ impl Cluster {
         Ok(())
     }
 
+    /// Explains why not all of these servers still follow `leader` in `term`.
     fn deposed_failure(&self, servers: &[Server], leader: Server, term: Term) -> Expectation {
-        let has_left = |s: &&Server| {
-            self.state(**s).is_none_or(|now| now.term != term || now.leader_id != Some(leader))
-        };
-        // The server with the highest term probably abandoned the leader first, unless the leader
-        // stepped down by itself.
-        let removed: Vec<Server> = servers.iter().filter(has_left).copied().collect();
-        let first = removed
-            .iter()
-            .copied()
-            .max_by_key(|server| (self.state(*server).map_or(0, |now| now.term), *server != leader))
-            .filter(|_| {
-                self.state(leader).is_none_or(|now| now.term != term || now.role == Role::Leader)
-            })
-            .unwrap_or(leader);
+        let mut departed = servers.to_vec();
+        departed.retain(|server| {
+            self.state(*server)
+                .is_none_or(|state| state.term != term || state.leader_id != Some(leader))
+        });
+        let first = self.first_to_leave(&departed, leader, term);
         let now = self.seconds();
-        let expected = format!(
-            "{leader} should have remained the leader of {} in term {term}.",
-            list(servers)
-        );
+        let witnesses = self.last_records(&departed[..departed.len().min(2)]);
+
+        // Look for a specific cause: the leader's own timer, a pre-vote, or a follower's timer.
         if first == leader && self.timed_out_within(leader, POLL_MS) {
             return unmet(
                 "§5.2",
@@ -213,50 +206,72 @@ impl Cluster {
                 self.last_records(&[first]),
             );
         }
-        let (message, expected) = match self.silence_ms(first, leader) {
-            _ if first == leader => {
-                let reason = match &self.recent_responders(leader)[..] {
-                    [] => "none of its links were disconnected".to_owned(),
-                    answered => format!("{} had replied to its heartbeats", list(answered)),
-                };
-                (
-                    format!(
-                        "At {now}, {leader} was no longer the leader of term {term}, even though \
-                         {reason}."
-                    ),
-                    expected,
-                )
-            }
-            None => (
-                format!(
-                    "At {now}, {first} had abandoned {leader}, the leader of term {term}, even \
-                     though {leader} had not failed."
-                ),
-                expected,
-            ),
-            Some(ms) if ms < MIN_TIMEOUT_MS => (
-                format!(
-                    "At {now}, {first} had abandoned {leader}, the leader of term {term}: its \
-                     election timer fired {ms} ms after a heartbeat from {leader}."
-                ),
-                format!(
-                    "{first} should have reset its election timer to at least 300 ms on every \
-                     heartbeat."
-                ),
-            ),
-            Some(ms) => {
-                let message = format!(
-                    "At {now}, {first} had abandoned {leader}, the leader of term {term}: it had \
-                     not received a heartbeat from {leader} for {ms} ms."
-                );
-                let expected = format!(
-                    "{leader} should have sent a heartbeat every 50 ms while it was the leader. It \
-                     may not be setting its heartbeat timer again each time that it fires."
-                );
-                return unmet("§5.2", message, expected, self.last_records(&[leader]));
-            }
+        let abandoned =
+            format!("At {now}, {first} had abandoned {leader}, the leader of term {term}");
+        if first != leader
+            && let Some(silence_ms) = self.silence_ms(first, leader)
+        {
+            return self.timeout_failure(&abandoned, first, leader, silence_ms, witnesses);
+        }
+
+        // Otherwise, say only that the leader had no reason to be replaced.
+        let problem = if first == leader {
+            let reason = match &self.recent_responders(leader)[..] {
+                [] => "none of its links were disconnected".to_owned(),
+                answered => format!("{} had replied to its heartbeats", list(answered)),
+            };
+            format!(
+                "At {now}, {leader} was no longer the leader of term {term}, even though {reason}."
+            )
+        } else {
+            format!("{abandoned}, even though {leader} had not failed.")
         };
-        unmet("§5.2", message, expected, self.last_records(&removed[..removed.len().min(2)]))
+        let expected = format!(
+            "{leader} should have remained the leader of {} in term {term}.",
+            list(servers)
+        );
+        unmet("§5.2", problem, expected, witnesses)
+    }
+
+    /// Returns the server that probably abandoned `leader` first: the leader itself if it stepped
+    /// down within its term, and otherwise the one with the highest term.
+    fn first_to_leave(&self, departed: &[Server], leader: Server, term: Term) -> Server {
+        if self.state(leader).is_some_and(|state| state.term == term && state.role != Role::Leader)
+        {
+            return leader;
+        }
+        let term_of = |server| self.state(server).map_or(0, |state| state.term);
+        let first = departed.iter().max_by_key(|&&server| (term_of(server), server != leader));
+        first.copied().unwrap_or(leader)
+    }
+
+    /// Blames the follower if it timed out too soon after a heartbeat, and otherwise the leader.
+    fn timeout_failure(
+        &self,
+        event: &str,
+        follower: Server,
+        leader: Server,
+        silence_ms: u64,
+        witnesses: Vec<Witness>,
+    ) -> Expectation {
+        if silence_ms < MIN_TIMEOUT_MS {
+            let problem = format!(
+                "{event}: its election timer fired {silence_ms} ms after a heartbeat from {leader}."
+            );
+            let expected = format!(
+                "{follower} should have reset its election timer to at least 300 ms on every \
+                 heartbeat."
+            );
+            return unmet("§5.2", problem, expected, witnesses);
+        }
+
+        let problem =
+            format!("{event}: it had not received a heartbeat from {leader} for {silence_ms} ms.");
+        let expected = format!(
+            "{leader} should have sent a heartbeat every 50 ms while it was the leader. It may not \
+             be setting its heartbeat timer again each time that it fires."
+        );
+        unmet("§5.2", problem, expected, self.last_records(&[leader]))
     }
 
     /// Waits until none of these servers believes it is the leader. `event` describes the fault
