@@ -124,6 +124,24 @@ class Raft(Core):";
 }
 
 #[test]
+fn standard_error_starts_afresh_for_each_line() {
+    let answer = "answers.write(f\"{text}\\n\".encode())";
+    let run_printing = |code: &str| {
+        let new =
+            format!("import time; n = sys.count = getattr(sys, 'count', 0) + 1; {code}; {answer}");
+        run_edited(&[ANY_LANGUAGE, (answer, &new)], FIRST_TEST)
+    };
+
+    // Only the sum exceeds the limit, which is checked during the slow answer.
+    let line = run_printing("n <= 17 and os.write(2, b'x' * 2**24); n == 18 and time.sleep(2)");
+    assert_eq!(line.verdict, RunVerdict::Pass, "{:?}", line.report);
+
+    // Opening standard error by its name truncates it.
+    let line = run_printing("os.system(f'echo line {n} >/dev/stderr'); n == 3 and os._exit(1)");
+    assert_report(&line, &["stderr line 3"]);
+}
+
+#[test]
 fn a_server_may_keep_anything_in_its_fields() {
     let top = "import collections, logging, os, threading\nNOBODY = object()\nMODE = 'a b'\n\
                class Peer:\n    __slots__ = 'owner'\nclass Raft(Core):";

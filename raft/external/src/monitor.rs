@@ -18,7 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const QUIET_CHECKS: u32 = 2;
 /// The CPU time that a sleeping program may use between two checks, for its runtime's timers.
 const MAX_IDLE_CPU_MS: u64 = 10;
-/// A program that writes more than this to standard error is stopped.
+/// A program that writes more than this to standard error for one line is stopped.
 pub(crate) const MAX_ERROR_BYTES: u64 = 256 << 20;
 
 /// How long a program may take for a line.

@@ -7,11 +7,10 @@ use crate::family::Family;
 use crate::monitor::{Hang, Watch};
 use scenario::external::{self, Sample};
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use tempfile::NamedTempFile;
 
 /// The limit for an answer. A correct core stays far below it, even with several commands of 8 MiB.
 pub(crate) const MAX_LINE_BYTES: u64 = 128 << 20;
@@ -60,10 +59,11 @@ impl Process {
         let root = raftlab_cargo::workspace_root();
         let program = if program.contains('/') { root.join(program) } else { program.into() };
 
-        let file = NamedTempFile::new()?;
+        // The program must append, because `take_stderr` empties the file.
+        let file = tempfile::Builder::new().append(true).tempfile()?;
         let mut command = Command::new(program);
         command.args(arguments).current_dir(root);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(file.reopen()?);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(file.as_file().try_clone()?);
         command.env("PYTHONHASHSEED", "0").env_remove(external::SAMPLE_VAR);
 
         let mut family = Family::spawn(command)?;
@@ -132,6 +132,11 @@ impl Process {
         let Ok(1) = self.stderr.read(&mut first) else { return String::new() };
         let mut bytes = first.to_vec();
         let _ = (&self.stderr).take(MAX_LINE_BYTES).read_to_end(&mut bytes);
+
+        // The monitor limits the file's size, which must not add up over lines and runs.
+        if self.stderr.set_len(0).is_ok() {
+            let _ = self.stderr.rewind();
+        }
         String::from_utf8_lossy(&bytes).into_owned()
     }
 }
