@@ -145,7 +145,7 @@ pub(super) fn find(path: &[String]) -> Option<&'static Entry> {
     FORBIDDEN.iter().find(|entry| entry.paths.iter().any(|prefix| starts_with(path, prefix)))
 }
 
-fn starts_with(path: &[String], prefix: &str) -> bool {
+pub(super) fn starts_with(path: &[String], prefix: &str) -> bool {
     let mut segments = path.iter();
     prefix.split("::").all(|segment| segments.next().is_some_and(|actual| actual == segment))
 }

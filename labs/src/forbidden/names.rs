@@ -3,7 +3,7 @@
 //! Imports apply to the whole file, regardless of the module that contains them.
 
 use super::Findings;
-use super::list::{contains_forbidden, find};
+use super::list::{contains_forbidden, find, starts_with};
 use proc_macro2::{Delimiter, Ident, Spacing, Span, TokenStream, TokenTree};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,7 +57,31 @@ impl Names {
             .filter(|import| !import.is_glob)
             .map(|import| (import.name.clone(), import.path.clone()))
             .collect();
+        names.mentions_paths = names.imports.iter().any(|import| names.is_std_path(&import.path))
+            || names.contains_std_path(tokens);
         names
+    }
+
+    /// Whether a path may name the standard library's `Path` or `PathBuf`.
+    fn is_std_path(&self, path: &[String]) -> bool {
+        if !path.iter().any(|segment| segment.starts_with("Path")) {
+            return false;
+        }
+        self.resolve_all(path).iter().any(|target| {
+            starts_with(target, "std::path::Path") || starts_with(target, "std::path::PathBuf")
+        })
+    }
+
+    fn contains_std_path(&self, tokens: &TokenStream) -> bool {
+        let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
+        tokens.iter().enumerate().any(|(index, token)| match token {
+            TokenTree::Group(group) => self.contains_std_path(&group.stream()),
+            TokenTree::Ident(_) if can_start_path(&tokens[..index]) => {
+                let (path, _) = path_at(&tokens[index..]);
+                self.is_std_path(&path)
+            }
+            _ => false,
+        })
     }
 
     /// Collects the file's imports and the names that it defines.
@@ -77,10 +101,6 @@ impl Names {
                 }
                 TokenTree::Ident(word) if ITEM_KEYWORDS.iter().any(|keyword| word == keyword) => {
                     self.define(tokens.get(index + 1));
-                }
-                TokenTree::Ident(word) if ["Path", "PathBuf"].contains(&unraw(word).as_str()) => {
-                    let is_own_type = self.defined_names.contains(&unraw(word));
-                    self.mentions_paths |= !is_own_type;
                 }
                 // The macro's name follows the `!`.
                 TokenTree::Ident(word) if word == "macro_rules" => {
@@ -234,6 +254,11 @@ impl Names {
         }
 
         for target in self.resolve_all(&path) {
+            // The roots of these crates have no forbidden functions. After `use std::*`,
+            // `process(x)` calls a closure, not the module.
+            if is_called && target.len() == 2 && ["std", "tokio"].contains(&target[0].as_str()) {
+                continue;
+            }
             let target = if is_macro { as_macro(target) } else { target };
             self.check(&target, span, findings);
         }

@@ -126,6 +126,14 @@ fn a_static_is_forbidden_only_if_it_can_change() {
 }
 
 #[test]
+fn a_closure_may_have_the_name_of_a_module() {
+    assert_accepted("use std::*; fn f() { let process = |x| x; process(1); }");
+    assert_accepted("use tokio::*; fn f(signal: impl Fn()) { signal(); }");
+    assert_forbidden("use labrpc::*; fn f() { emit(record); }", "labrpc::emit");
+    assert_forbidden("use std::*; fn f() { process::exit(0); }", "std::process");
+}
+
+#[test]
 fn methods_of_paths_that_access_files_are_found() {
     assert_forbidden(
         "use std::path::Path; fn f(p: &Path) { Path::read_dir(p); }",
@@ -137,6 +145,10 @@ fn methods_of_paths_that_access_files_are_found() {
         ("use std::path::Path; fn f(p: &Path) { p.extension(); }", 0),
         ("enum Path { Fast } fn f(key: Key) { key.exists(); }", 0),
         ("fn f(event: &Event) { event.metadata(); }", 0),
+        ("enum Kind { Path } fn f(snapshot: Snapshot) { snapshot.metadata(); }", 0),
+        ("fn f(key: Key, path: Path) { key.exists(); } enum Path { Fast }", 0),
+        ("use std::path::*; fn f(p: &Path) { p.exists(); }", 1),
+        ("use std::{cmp, path as p}; fn f(file: p::PathBuf) { file.exists(); }", 1),
     ] {
         assert_eq!(findings(text).len(), expected_count, "{text}");
     }
