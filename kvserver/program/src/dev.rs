@@ -10,7 +10,7 @@
 //! - A server that exits is reported but not restarted.
 
 use crate::log::print_line;
-use crate::settings::environment;
+use crate::settings::{IDENTITY_FILE, environment};
 use crate::{Failure, health, stop};
 use std::env;
 use std::fs::{self, File};
@@ -156,6 +156,16 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
 fn check_server_count(options: &Options, servers_file: &Path) -> Result<(), Failure> {
     let Ok(addresses) = fs::read_to_string(servers_file) else { return Ok(()) };
     let previous_count = addresses.lines().count();
+
+    // A server that manages its certificates writes the same file. `dev` would serve its data
+    // without TLS, while `kv` would still use the certificates.
+    if previous_count == 1 && options.data.join("tls").join(IDENTITY_FILE).exists() {
+        return Err(Failure::usage(format!(
+            "{} belongs to a server that manages its own certificates. Start it with `kvserver \
+             run`, or choose another directory with --data",
+            options.data.display()
+        )));
+    }
     if previous_count != usize::from(options.servers) {
         return Err(Failure::usage(format!(
             "{} contains a cluster that was created with --servers {previous_count}. Use the same \

@@ -245,6 +245,19 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
 }
 
 #[test]
+fn dev_does_not_take_the_data_of_a_server_with_certificates() {
+    let folder = temp_dir();
+    let data = folder.path().join("kv-data");
+    fs::create_dir_all(data.join("tls")).expect("a temporary directory");
+    fs::write(data.join("tls/identity.yaml"), "id: s1\n").expect("the file is written");
+    fs::write(data.join("servers"), "127.0.0.1:1\n").expect("the file is written");
+    for count in ["3", "1"] {
+        let (code, _, text) = output(kvserver(&["dev", "--servers", count]).current_dir(&folder));
+        assert!(code == Some(2) && text.contains("manages its own certificates"), "{text}");
+    }
+}
+
+#[test]
 fn unknown_variables_are_rejected_with_a_suggestion() {
     let folder = temp_dir();
     // Without the server list, the program would start a single-server cluster.
