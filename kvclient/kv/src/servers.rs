@@ -47,7 +47,7 @@ fn parse_addresses(text: &str) -> Result<Vec<String>, Failure> {
     let has_port = |address: &str| {
         address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
     };
-    match addresses.iter().find(|address| !has_port(address)) {
+    match addresses.iter().find(|address| !has_port(address) || address.contains('/')) {
         Some(invalid) => Err(Failure::Usage(format!(
             "invalid server address `{}`; expected host and port, for example 127.0.0.1:7001",
             invalid.escape_debug()

@@ -46,6 +46,10 @@ fn usage_errors_are_reported_before_connecting() {
         stderr_of(&["delete", "", "--servers", &address]),
         "error: the key must not be empty\n"
     );
+    for scheme in ["http", "https"] {
+        let error = stderr_of(&["get", "k", "--servers", &format!("{scheme}://{address}")]);
+        assert!(error.starts_with("error: invalid server address"), "{error}");
+    }
     for option in ["--json", "--svg"] {
         let error = stderr_of(&["load", option, "missing/file", "--servers", &address]);
         assert!(error.starts_with("error: cannot write missing/file"), "{error}");

@@ -37,12 +37,18 @@ pub(crate) fn main(
 /// Explains what has been recovered, what may be missing, and what to do next.
 fn describe(me: Server, report: RecoveryReport) -> String {
     let RecoveryReport { keys, last_index, commit_index, previous_voters } = report;
+    let noun = if keys == 1 { "key" } else { "keys" };
     let mut text = format!(
-        "{me} is now a new cluster with {keys} keys, recovered from the log up to entry \
+        "{me} is now a new cluster with {keys} {noun}, recovered from the log up to entry \
          {last_index}.\n"
     );
     let uncommitted_count = last_index.saturating_sub(commit_index);
-    if uncommitted_count > 0 {
+    if uncommitted_count == 1 {
+        text += &format!(
+            "{me} did not know whether the last entry was committed. It is committed now, even if \
+             clients were told that the outcome is unknown.\n"
+        );
+    } else if uncommitted_count > 1 {
         text += &format!(
             "{me} did not know whether the last {uncommitted_count} entries were committed. They \
              are committed now, even if clients were told that the outcome is unknown.\n"
