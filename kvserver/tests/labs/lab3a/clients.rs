@@ -40,46 +40,55 @@ fn no_flood(seed: u64) -> Run {
         let servers = cluster.all();
         cluster.await_coordinator(&servers).await?;
         check_idle_traffic(&cluster).await?;
-        let mut client = cluster.client(servers[0]);
-        ok("get a", client.get("a").await)?;
-        for server in &servers {
-            cluster.isolate(*server);
-        }
-        let node = client.host.recorder().node();
-        let before = cluster.sim.sent_by(node, SERVICE).rpcs;
-        let heal = async {
-            cluster.sleep_ms(10_000).await;
-            cluster.sim.heal_all(&servers);
-            cluster.sim.sent_by(node, SERVICE).rpcs - before
-        };
-        let start = cluster.sim.now();
-        let put = async { (client.put("a", "1").await, (cluster.sim.now() - start).as_millis()) };
-        let ((result, elapsed_ms), calls) = join(put, heal).await;
-        if let Err(error) = result {
-            return Err(design_violation(
-                format!(
-                    "No server had a quorum for 10 s, and a client gave up on its put after \
-                     {elapsed_ms} ms, having marked {} of the 3 servers as unavailable: {error}.",
-                    BTreeSet::from_iter(cluster.counts.unavailable.borrow().iter().copied()).len()
-                ),
-                "It should keep retrying until its 60 s timeout expires, because the servers \
-                 regain a quorum after 10 s.",
-            ));
-        }
-        client.stop();
-        if calls <= MAX_CALLS {
-            return check_long_total_outage(&cluster).await;
-        }
-        Err(unmet(
-            "the course's design, ServerRejoin",
-            format!(
-                "No server had a quorum for 10 s, and a client called the servers {calls} times."
-            ),
-            "It should wait at least `patience.pause` between attempts, and between checks to see \
-             whether a server is back.",
-            Vec::new(),
-        ))
+        check_retries_without_quorum(&cluster).await?;
+        check_long_total_outage(&cluster).await
     })
+}
+
+/// Checks that a client neither gives up nor floods the servers during 10 s without a quorum.
+async fn check_retries_without_quorum(cluster: &Cluster) -> ScenarioResult {
+    let servers = cluster.all();
+    let mut client = cluster.client(servers[0]);
+    ok("get a", client.get("a").await)?;
+
+    // Count the calls for one put while the servers are cut off from each other.
+    for server in &servers {
+        cluster.isolate(*server);
+    }
+    let node = client.host.recorder().node();
+    let before = cluster.sim.sent_by(node, SERVICE).rpcs;
+    let heal = async {
+        cluster.sleep_ms(10_000).await;
+        cluster.sim.heal_all(&servers);
+        cluster.sim.sent_by(node, SERVICE).rpcs - before
+    };
+    let start = cluster.sim.now();
+    let put = async { (client.put("a", "1").await, (cluster.sim.now() - start).as_millis()) };
+    let ((result, elapsed_ms), calls) = join(put, heal).await;
+
+    if let Err(error) = result {
+        let marked = BTreeSet::from_iter(cluster.counts.unavailable.borrow().iter().copied()).len();
+        return Err(design_violation(
+            format!(
+                "No server had a quorum for 10 s, and a client gave up on its put after \
+                 {elapsed_ms} ms, having marked {marked} of the 3 servers as unavailable: {error}."
+            ),
+            "It should keep retrying until its 60 s timeout expires, because the servers regain a \
+             quorum after 10 s.",
+        ));
+    }
+    client.stop();
+
+    if calls <= MAX_CALLS {
+        return Ok(());
+    }
+    Err(unmet(
+        "the course's design, ServerRejoin",
+        format!("No server had a quorum for 10 s, and a client called the servers {calls} times."),
+        "It should wait at least `patience.pause` between attempts, and between checks to see \
+         whether a server is back.",
+        Vec::new(),
+    ))
 }
 
 /// Checks that a client gets through after all servers have refused it several times.
@@ -110,6 +119,7 @@ async fn check_idle_traffic(cluster: &Cluster) -> ScenarioResult {
     let before = count_sent();
     cluster.sleep_ms(1_000).await;
     let announcements = count_sent() - before;
+
     if announcements <= MAX_ANNOUNCEMENTS {
         return Ok(());
     }
@@ -150,6 +160,7 @@ fn unavailable_server_skipped(seed: u64) -> Run {
         let node = client.host.recorder().node();
         cluster.isolate(isolated_server);
         ok("put a 1", client.put("a", "1").await)?;
+
         // Disconnect the client from the server that last responded to it, five times over.
         for _ in 0..5 {
             let is_marked_unavailable =
@@ -160,6 +171,7 @@ fn unavailable_server_skipped(seed: u64) -> Run {
             ok("get a", client.get("a").await)?;
             let elapsed_ms = (cluster.sim.now() - before).as_millis();
             cluster.sim.link(node, silent_server.into(), |link| link.cut = false);
+
             // If the client has marked the disconnected server as unavailable, this gives it time
             // to notice that it is back.
             cluster.sleep_ms(2_000).await;
@@ -201,15 +213,17 @@ fn busy(seed: u64) -> Run {
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let server = cluster.others(&[coordinator])[0];
         let mut clients: Vec<_> = (0..5).map(|_| cluster.client(server)).collect();
+
         // Until the next coordinator is elected, only one request may wait at each server.
         cluster.crash(coordinator);
         let puts = clients.iter_mut().map(|client| client.put("a", "1"));
-        for result in futures::future::join_all(puts).await {
+        for result in join_all(puts).await {
             ok("put a 1", result)?;
         }
         for client in clients {
             client.stop();
         }
+
         // A client may also record a server that does not respond.
         let unavailable = cluster.counts.unavailable.take();
         let Some(server) = unavailable.into_iter().find(|server| *server != coordinator) else {
@@ -250,6 +264,7 @@ fn two_reads(seed: u64) -> Run {
         let mut first = cluster.client(coordinator);
         let mut second = cluster.client(coordinator);
         ok("put a 1", first.put("a", "1").await)?;
+
         let mut rng = cluster.sim.stream("pauses");
         for _ in 0..20 {
             // The second get arrives while the first one is waiting, and no other request follows.
@@ -275,6 +290,7 @@ fn two_reads(seed: u64) -> Run {
                 ));
             }
         }
+
         super::small_clusters::check_read_latency(&cluster, &mut first).await?;
         first.stop();
         second.stop();
@@ -291,6 +307,8 @@ async fn check_read_during_writes(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
     let coordinator = cluster.await_coordinator(&servers).await?;
     cluster.sim.links(&Link::reliable().with_fixed_delay(10));
+
+    // The writes stop once the read has returned, so it was late if all of them were needed.
     let has_read = &Cell::new(false);
     let write = async |n: u64| {
         cluster.sleep_ms(n * INTERVAL_MS).await;
@@ -307,6 +325,7 @@ async fn check_read_during_writes(cluster: &Cluster) -> ScenarioResult {
         has_read.set(true);
     };
     let (was_needed, ()) = join(join_all((0..WRITES).map(write)), read).await;
+
     if was_needed.contains(&false) || cluster.coordinator_among(&servers) != Some(coordinator) {
         return Ok(());
     }
@@ -336,6 +355,8 @@ async fn check_lost_heartbeats(cluster: &Cluster) -> ScenarioResult {
     for _ in 0..6 {
         cluster.sleep_ms(rng.draw(200..=500)).await;
         let coordinator = cluster.await_coordinator(&servers).await?;
+
+        // Read while the coordinator's messages are lost.
         for other in cluster.others(&[coordinator]) {
             cluster.sim.cut(coordinator, other);
         }
@@ -347,6 +368,7 @@ async fn check_lost_heartbeats(cluster: &Cluster) -> ScenarioResult {
         };
         let (response, ()) = join(reader.send(&get, coordinator, 5_000), heal).await;
         reader.complete(&get, &response);
+
         let elapsed_ms = (cluster.sim.now() - before).as_millis() as u64;
         if elapsed_ms > MAX_REPEATED_READ_MS
             && cluster.coordinator_among(&servers) == Some(coordinator)
@@ -386,42 +408,54 @@ pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> Scenar
         ok("put a 7", client.put("a", "7").await)?;
         cluster.sleep_ms(outage_ms).await;
         cluster.sim.heal_all(&servers);
-        // A client may poll less often as an outage goes on.
-        let limit_ms = 4_000 + outage_ms;
-        let mut waited_ms = 0;
-        while cluster.counts.unavailable.borrow().contains(&isolated_server)
-            && !cluster.counts.available.borrow().contains(&isolated_server)
-        {
-            if waited_ms >= limit_ms {
-                return Err(unmet(
-                    "the course's design, ServerRejoin",
-                    format!(
-                        "{isolated_server} was reconnected {} s ago, but its client has not \
-                         recorded it as available. {}",
-                        limit_ms / 1_000,
-                        match outage_ms {
-                            0 => format!("This was the client's outage number {}.", round + 1),
-                            _ => format!(
-                                "The outage lasted {} s; after shorter ones, the client did \
-                                 notice.",
-                                outage_ms / 1_000
-                            ),
-                        }
-                    ),
-                    "A client should keep polling an unavailable server, however long and however \
-                     often it is gone.",
-                    cluster.witnesses(&[isolated_server]),
-                ));
-            }
-            cluster.sleep_ms(100).await;
-            waited_ms += 100;
-        }
+
+        await_marked_available(cluster, isolated_server, round + 1, outage_ms).await?;
         if round == 0 {
             check_server_is_used_again(cluster, &mut client, isolated_server).await?;
         }
     }
     client.stop();
     Ok(())
+}
+
+/// Waits until the client notices that a server is back, if it has marked it as unavailable.
+async fn await_marked_available(
+    cluster: &Cluster,
+    server: Server,
+    outage_number: usize,
+    outage_ms: u64,
+) -> ScenarioResult {
+    let is_unavailable = || {
+        cluster.counts.unavailable.borrow().contains(&server)
+            && !cluster.counts.available.borrow().contains(&server)
+    };
+
+    // A client may poll less often as an outage goes on.
+    let limit_ms = 4_000 + outage_ms;
+    let mut waited_ms = 0;
+    while is_unavailable() && waited_ms < limit_ms {
+        cluster.sleep_ms(100).await;
+        waited_ms += 100;
+    }
+    if !is_unavailable() {
+        return Ok(());
+    }
+
+    let outage = match outage_ms / 1_000 {
+        0 => format!("This was the client's outage number {outage_number}."),
+        secs => format!("The outage lasted {secs} s; after shorter ones, the client did notice."),
+    };
+    Err(unmet(
+        "the course's design, ServerRejoin",
+        format!(
+            "{server} was reconnected {} s ago, but its client has not recorded it as available. \
+             {outage}",
+            limit_ms / 1_000
+        ),
+        "A client should keep polling an unavailable server, however long and however often it is \
+         gone.",
+        cluster.witnesses(&[server]),
+    ))
 }
 
 /// Lets the client reach only a server that it once found unavailable.

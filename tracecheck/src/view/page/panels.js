@@ -1,74 +1,159 @@
-// The panels around the diagram: the verdict, the witnesses, the event at the cursor, the state of every server at that
-// moment, and the clients' operations. Strings from the trace are always inserted as text, never as markup.
+// The panels around the diagram: the verdict, the witnesses, the event at the cursor, the state of
+// every server at that moment, and the clients' operations. Strings from the trace are always
+// inserted as text, never as markup.
+//
+// `i` and `j` are indexes of events. `broken` is the violation that is shown, or null.
+
+function softText(text) { return make("p", { className: "soft" }, text); }
+function columnHead(text) { return make("th", { scope: "col" }, text); }
+function rowHead(text) { return make("th", { scope: "row" }, text); }
+function wideCell(colSpan, text) { return make("td", { colSpan, className: "soft" }, text); }
+
+function wideTable(heads, bodyRows) {
+  const head = make("thead", {}, make("tr", {}, ...heads));
+  const table = make("table", {}, head, make("tbody", {}, ...bodyRows));
+  return make("div", { className: "wide" }, table);
+}
+
+function eventTitle(i) { return `${nodes[node[i]]} ${phrase(i)}`; }
+
+function failureTexts() {
+  const sentence = broken.sentence;
+  const expected = broken.expected ? `Expected: ${broken.expected}` : "";
+
+  // "run" is not a rule: the trace itself says that the run failed.
+  if (broken.rule === "run") {
+    const rule = isOwnProtocol ? "" : "No rule was violated before the failure.";
+    return { badge: "✗ failed", sentence, expected, rule };
+  }
+  const source = broken.source ? ` (${broken.source})` : "";
+  const rule = `${broken.rule}: ${broken.says}${source}`;
+  return { badge: `✗ ${broken.rule} violated`, sentence, expected, rule };
+}
+
+function passTexts() {
+  const { held, notChecked, partlyChecked, waived, obligations } = data.verdict;
+  const hasGaps = notChecked || partlyChecked || waived.length;
+  const sentence = hasGaps ? "No rule was violated." : "Every rule held.";
+
+  let counts = `${plural(held, "rule")} held, ${plural(obligations, "obligation")} met. `;
+  if (notChecked) counts += `${plural(notChecked, "rule")} could not be checked with these events. `;
+  if (partlyChecked) counts += `${plural(partlyChecked, "rule")} could be checked only in part. `;
+  counts += "The other rules did not apply.";
+  return { badge: "✓ passed", sentence, expected: counts, rule: "" };
+}
+
+/** Returns the verdict's badge, and its three lines by the IDs of their elements. */
+function verdictTexts() {
+  if (broken) return failureTexts();
+  if (data.verdict.overall === "pass") return passTexts();
+
+  const [id, reason] = data.verdict.unknown[0];
+  const sentence = "No violation was found, but some rules could not be judged.";
+  const expected = `${id}: ${reason.replace(/\.$/, "")}.`;
+  return { badge: "? unknown", sentence, expected, rule: "" };
+}
+
+/** Creates the buttons that switch between violations, if there are several. */
+function violationPager() {
+  const all = data.verdict.broken;
+  if (all.length <= 1) return null;
+  const position = all.indexOf(broken);
+  const previous = all.at(position - 1);
+  const next = all[(position + 1) % all.length];
+  return make("p", { className: "turn" },
+    make("button", { onclick: () => showViolation(previous), ariaLabel: "Previous violation" }, "‹"),
+    ` ${position + 1} of ${all.length} violations `,
+    make("button", { onclick: () => showViolation(next), ariaLabel: "Next violation" }, "›"));
+}
 
 function showVerdict() {
-  const { overall, held, notChecked, partlyChecked, waived, obligations, unknown, broken: all } = data.verdict;
-  const place = all.indexOf(broken);
-  // "run" is not a rule: the trace itself says that the run failed.
-  const failed = broken && broken.rule === "run";
-  const badge = { fail: broken && (failed ? "✗ failed" : `✗ ${broken.rule} violated`), pass: "✓ passed", unknown: "? unknown" }[overall];
+  const { overall, waived } = data.verdict;
+  const { badge, ...lines } = verdictTexts();
   byId("verdict").className = overall;
   byId("verdict").textContent = waived.length ? `${badge} (waived: ${waived.join(" ")})` : badge;
-  const skipped = notChecked ? `${plural(notChecked, "rule")} could not be checked with these events. ` : "";
-  const partial = partlyChecked ? `${plural(partlyChecked, "rule")} could be checked only in part. ` : "";
-  const passed = `${plural(held, "rule")} held, ${plural(obligations, "obligation")} met. ${skipped}${partial}The other rules did not apply.`;
-  const sentence = broken ? broken.sentence
-    : overall === "pass" ? (notChecked || partlyChecked || waived.length ? "No rule was violated." : "Every rule held.") : "No violation was found, but some rules could not be judged.";
-  const expected = broken ? (broken.expected ? `Expected: ${broken.expected}` : "")
-    : overall === "pass" ? passed : `${unknown[0][0]}: ${unknown[0][1].replace(/\.$/, "")}.`;
-  const rule = failed ? (isOwnProtocol ? "" : "No rule was violated before the failure.") : broken ? `${broken.rule}: ${broken.says}${broken.source && ` (${broken.source})`}` : "";
-  for (const [id, text] of Object.entries({ sentence, expected, rule })) fill(byId(id), ...prose(text));
-  const turn = (by) => () => showViolation(all[(place + by + all.length) % all.length]);
+  for (const [id, text] of Object.entries(lines)) fill(byId(id), ...prose(text));
+
+  const fileName = data.file.split(/[\\/]/).pop();
   fill(byId("run"),
-    ...(all.length > 1 ? [make("p", { className: "turn" },
-      make("button", { onclick: turn(-1), ariaLabel: "Previous violation" }, "‹"),
-      ` ${place + 1} of ${all.length} violations `,
-      make("button", { onclick: turn(1), ariaLabel: "Next violation" }, "›"))] : []),
+    violationPager(),
     make("p", {}, make("b", {}, data.run), data.seed === null ? "" : `, seed ${data.seed}`),
-    make("p", { title: data.file }, `${data.file.split(/[\\/]/).pop()}, ${plural(count, "event")}`));
+    make("p", { title: data.file }, `${fileName}, ${plural(count, "event")}`));
 }
 
 /** Names what the witnesses show. A run can fail although no rule was violated. */
 function problemName() { return broken?.rule === "run" ? "failure" : "violation"; }
 
-/** Returns the index of an event among all witnesses, including those that are not on the page, or -1. */
+/** Returns the index of an event among all witnesses, including those not on the page, or -1. */
 function witnessNumber(i) { return broken?.witnesses.findIndex(([event]) => event === i) ?? -1; }
+
+function witnessItem([i, name, note], position) {
+  const isOnPage = i !== null;
+  const badge = make("b", { className: "badge" }, String(position + 1));
+  const text = make("span", {},
+    make("span", { className: "when" }, isOnPage ? seconds(time[i]) : "not shown"),
+    make("b", {}, isOnPage ? eventTitle(i) : name),
+    make("span", { className: "why" }, ...prose(note)));
+  const properties = {
+    className: "witness",
+    disabled: !isOnPage,
+    onclick: () => choose(i),
+    ariaCurrent: i === sight.cursor,
+  };
+  return make("li", {}, make("button", properties, badge, text));
+}
 
 function showStory() {
   if (!broken || !broken.witnesses.length) return fill(byId("story"));
-  const item = ([i, name, note], place) => make("li", {}, make("button", {
-    className: "witness", disabled: i === null, onclick: () => choose(i), ariaCurrent: i === sight.cursor,
-  }, make("b", { className: "badge" }, String(place + 1)), make("span", {},
-    make("span", { className: "when" }, i === null ? "not shown" : seconds(time[i])),
-    make("b", {}, i === null ? name : `${nodes[node[i]]} ${phrase(i)}`), make("span", { className: "why" }, ...prose(note)))));
   fill(byId("story"), make("h2", {}, `Events that show the ${problemName()}`),
-    make("ol", {}, ...broken.witnesses.map(item)));
+    make("ol", {}, ...broken.witnesses.map(witnessItem)));
 }
 
 /** Creates a button that selects an event. */
 function eventButton(i, mark) {
   return make("button", { className: "way", onclick: () => choose(i) },
-    `${mark} ${seconds(time[i])} ${nodes[node[i]]} ${phrase(i)}`);
+    `${mark} ${seconds(time[i])} ${eventTitle(i)}`);
+}
+
+/** Links to an event's cause, or else to the arrival that started its step. */
+function causeLink(i) {
+  const link = (title, j) => make("p", {}, make("b", {}, title), eventButton(j, "↑"));
+  if (cause[i] >= 0) return link("Caused by", cause[i]);
+  if (cause[step[i]] >= 0) return link("In response to", step[i]);
+  return null;
 }
 
 const MAX_EFFECTS = 6;
 
+/** Links to an event's effects, or else to those of its step. */
+function effectLinks(i) {
+  let title = "Causes";
+  let effects = effectsOf(i);
+  if (!effects.length) {
+    title = `Effects of other events on ${nodes[node[i]]} at this time`;
+    effects = effectsOfStep(i);
+  }
+  if (!effects.length) return null;
+
+  const buttons = effects.slice(0, MAX_EFFECTS).map((j) => eventButton(j, "↓"));
+  const omitted = effects.length - buttons.length;
+  return make("p", {}, make("b", {}, title), ...buttons, omitted ? `and ${omitted} more` : "");
+}
+
 function showEvent() {
   const i = sight.cursor;
   if (!count) return fill(byId("event"), make("p", {}, "The trace has no events."));
-  const came = cause[i] < 0 && cause[step[i]] >= 0 ? step[i] : -1;
-  const own = effectsOf(i), effects = own.length ? own : effectsOfStep(i), rest = effects.length - MAX_EFFECTS;
+
   // Only the reason for a failure is one of the kit's sentences. Other backticks are a user's.
   const format = action(i) === "RunFailed" ? prose : (text) => [text];
+  const definition = ([name, value]) => [make("dt", {}, name), make("dd", {}, ...format(value))];
   fill(byId("event"),
-    make("h2", {}, ...format(`${nodes[node[i]]} ${phrase(i)}`)),
-    make("p", { className: "soft" }, `${stamp(i)} ${moment(i)}: ${action(i)}, ${traceOf(i)}`),
-    make("dl", {}, ...fields(i).flatMap(([name, value]) => [make("dt", {}, name), make("dd", {}, ...format(value))])),
+    make("h2", {}, ...format(eventTitle(i))),
+    softText(`${stamp(i)} ${moment(i)}: ${action(i)}, ${traceOf(i)}`),
+    make("dl", {}, ...fields(i).flatMap(definition)),
     questionsAbout(i),
-    cause[i] >= 0 ? make("p", {}, make("b", {}, "Caused by"), eventButton(cause[i], "↑")) : null,
-    came >= 0 ? make("p", {}, make("b", {}, "In response to"), eventButton(came, "↑")) : null,
-    effects.length ? make("p", {}, make("b", {}, own.length ? "Causes" : `Effects of other events on ${nodes[node[i]]} at this time`),
-      ...effects.slice(0, MAX_EFFECTS).map((one) => eventButton(one, "↓")), rest > 0 ? `and ${rest} more` : "") : null,
+    causeLink(i),
+    effectLinks(i),
     operationOf(i));
 }
 
@@ -78,130 +163,213 @@ const MAX_SPAN_EVENTS = 20;
 function operationOf(i) {
   const root = outermostSpan.get(i);
   if (root === undefined) return null;
-  const events = data.spans.filter(([j, other]) => other === root && action(j) === "Logged").map(([j]) => j);
+  const inSpan = data.spans.filter(([, other]) => other === root).map(([j]) => j);
+  const events = inSpan.filter((j) => action(j) === "Logged");
   const from = Math.max(0, lastUpTo(events, i) - MAX_SPAN_EVENTS / 2);
-  return make("p", {}, make("b", {}, `Operation, with ${plural(events.length, "event")}`), eventButton(root, "▸"),
+  return make("p", {},
+    make("b", {}, `Operation, with ${plural(events.length, "event")}`),
+    eventButton(root, "▸"),
     ...events.slice(from, from + MAX_SPAN_EVENTS).map((j) => eventButton(j, "·")));
 }
 
 /** Shows what each node has published since it last started. */
 function showPublished(i) {
-  const states = new Map();
-  for (const [j, fields] of data.published) if (j <= i && lane[j] >= 0) states.set(lane[j], [j, new Map(fields)]);
-  const names = [...new Set(data.published.flatMap(([, fields]) => fields.map(([name]) => name)))];
-  const row = (of) => {
-    const [j, fields] = states.get(of) ?? [-1, new Map()];
-    const isOld = inLane[of].some((k) => k > j && k <= i && ["Crash", "NodeStart"].includes(action(k)));
-    return make("tr", {}, make("th", { scope: "row" }, lanes[of]),
-      ...faultAt(of, "down", i) ? [make("td", { colSpan: names.length, className: "soft" }, "down")]
-        : names.map((name) => make("td", {}, isOld ? "" : fields.get(name) ?? "")));
+  const names = new Set();
+  const latest = new Map();
+  for (const [j, values] of data.published) {
+    for (const [name] of values) names.add(name);
+    if (j <= i && lane[j] >= 0) latest.set(lane[j], { event: j, values });
+  }
+
+  const cellsOf = (owner) => {
+    if (faultAt(owner, "down", i)) return [wideCell(names.size, "down")];
+    const { event, values } = latest.get(owner) ?? { event: -1, values: [] };
+    const isRestart = (j) => j > event && j <= i && ["Crash", "NodeStart"].includes(action(j));
+    const current = new Map(inLane[owner].some(isRestart) ? [] : values);
+    return [...names].map((name) => make("td", {}, current.get(name) ?? ""));
   };
+
+  const owners = [...lanes.keys()].filter((owner) => !isClient(owner) || latest.has(owner));
+  const bodyRows = owners.map((owner) => make("tr", {}, rowHead(lanes[owner]), ...cellsOf(owner)));
   fill(byId("published"), make("h2", {}, `Node states ${moment(i)}`),
-    make("div", { className: "wide" }, make("table", {},
-      make("thead", {}, make("tr", {}, ...["", ...names].map((text) => make("th", { scope: "col" }, text)))),
-      make("tbody", {}, ...lanes.map((_, of) => of).filter((of) => !isClient(of) || states.has(of)).map(row)))));
+    wideTable(["", ...names].map(columnHead), bodyRows));
 }
 
 /** The maximum number of log entries in the table. */
 const MAX_ENTRIES = 9;
 
-/** Returns the log indexes in the table: those around the index in the event, or else the last ones. */
+/** Returns the log indexes in the table: those around the event's index, or else the last ones. */
 function cellsAt(i, logs) {
-  const last = Math.max(0, ...logs.map((log) => log.last)), own = Number(field(i, "index") || field(i, "matchIndex"));
-  const first = Math.max(1, Math.min(last - MAX_ENTRIES + 1, own > 0 ? own - (MAX_ENTRIES >> 1) : last));
-  return Array.from({ length: Math.max(0, Math.min(MAX_ENTRIES, last - first + 1)) }, (_, place) => first + place);
+  const last = Math.max(0, ...logs.map((log) => log.last));
+  const mentioned = Number(field(i, "index") || field(i, "matchIndex"));
+  let first = last - MAX_ENTRIES + 1;
+  if (mentioned > 0) first = Math.min(first, mentioned - Math.floor(MAX_ENTRIES / 2));
+  first = Math.max(1, first);
+  const length = Math.min(MAX_ENTRIES, last - first + 1);
+  return Array.from({ length }, (_, offset) => first + offset);
+}
+
+function roleText(server, state, i) {
+  if (faultAt(server, "down", i)) return "down";
+  if (!hasBegun(server, i)) return "not started";
+  if (data.scripted.includes(server) && !isOwnProtocol) return "simulated by test";
+  return state ? ROLES[state.role] : "";
+}
+
+/** Creates the cells of a server's commit index and entries. */
+function logCells(log, state, indexes) {
+  if (!indexes.length) return [];
+  const commit = make("td", { className: "number" }, state ? String(state.commit) : "–");
+  if (log.last < indexes[0]) {
+    return [commit, wideCell(indexes.length, log.last ? `ends at ${log.last}` : "empty")];
+  }
+  return [commit, ...indexes.map((index) => entryCell(log, state, index))];
+}
+
+function serverRow(server, log, indexes, i) {
+  const state = belief(server, i);
+  const role = roleText(server, state, i);
+  const fault = faultAt(server, "paused", i) ? "paused" : faultAt(server, "cut", i)?.text;
+  return make("tr", { className: role === "leader" ? "leader" : "" },
+    rowHead(lanes[server]),
+    make("td", {}, role, fault ? make("span", { className: "fault" }, fault) : null),
+    termCell(state?.term),
+    make("td", {}, state?.vote ? `s${state.vote}` : "–"),
+    ...logCells(log, state, indexes));
 }
 
 function showBeliefs() {
-  const i = sight.cursor, servers = lanes.map((_, of) => of).filter((of) => isOwnProtocol ? termParts[of].length : !isClient(of));
+  const i = sight.cursor;
   if (data.published.length) showPublished(i);
   if (!count || !records.beliefs.length) return fill(byId("beliefs"));
-  const logs = new Map(servers.map((of) => [of, logOf(of, i)]));
-  const indexes = cellsAt(i, [...logs.values()]);
-  const row = (of) => {
-    const now = belief(of, i), log = logs.get(of), down = faultAt(of, "down", i);
-    const other = faultAt(of, "paused", i) ? "paused" : faultAt(of, "cut", i)?.text ?? "";
-    const role = down ? "down" : !hasBegun(of, i) ? "not started" : data.scripted.includes(of) && !isOwnProtocol ? "simulated by test"
-      : now ? ROLES[now.role] : "";
-    const entries = indexes.length && log.last < indexes[0]
-      ? [make("td", { colSpan: indexes.length, className: "soft" }, log.last ? `ends at ${log.last}` : "empty")]
-      : indexes.map((index) => cell(log, now, index));
-    return make("tr", { className: role === "leader" ? "leader" : "" }, make("th", { scope: "row" }, lanes[of]),
-      make("td", {}, role, other ? make("span", { className: "fault" }, other) : null),
-      termCell(now ? now.term : 0), make("td", {}, now && now.vote ? `s${now.vote}` : "–"),
-      indexes.length ? make("td", { className: "number" }, now ? String(now.commit) : "–") : null, ...entries);
-  };
-  const head = ["", "role", "term", "vote", ...(indexes.length ? ["commit"] : [])];
+
+  const runsRaft = (owner) => isOwnProtocol ? termParts[owner].length : !isClient(owner);
+  const servers = [...lanes.keys()].filter(runsRaft);
+  const logs = servers.map((server) => logOf(server, i));
+  const indexes = cellsAt(i, logs);
+  const bodyRows = servers.map((server, row) => serverRow(server, logs[row], indexes, i));
+
+  // With three digits, there is only space for every second index.
+  const heads = ["", "role", "term", "vote"].map(columnHead);
+  if (indexes.length) heads.push(columnHead("commit"));
+  const last = indexes.at(-1);
+  for (const index of indexes) {
+    const isLabelled = last <= 99 || (last - index) % 2 === 0;
+    heads.push(make("th", { scope: "col", className: "index" }, isLabelled ? String(index) : ""));
+  }
+
+  const legend = "The numbers in the cells are terms. Filled: known to be committed. " +
+    "Underlined: applied. " + (data.disks ? "Dashed border: not on disk yet." : "");
   fill(byId("beliefs"), make("h2", {}, `Server states ${moment(i)}`),
-    make("div", { className: "wide" }, make("table", {}, make("thead", {}, make("tr", {},
-      ...head.map((text) => make("th", { scope: "col" }, text)),
-      ...indexes.map((index) => make("th", { scope: "col", className: "index" }, indexes.at(-1) > 99 && (indexes.at(-1) - index) % 2 ? "" : String(index))))),
-    make("tbody", {}, ...servers.map(row)))),
-    indexes.length ? make("p", { className: "soft" }, "The numbers in the cells are terms. Filled: known to be committed. ",
-      "Underlined: applied. ", data.disks ? "Dashed border: not on disk yet." : "") : null);
+    wideTable(heads, bodyRows),
+    indexes.length ? softText(legend) : null);
 }
 
 function termCell(term) {
-  const cell = make("td", {}, term ? make("b", { className: "term" }, `t${term}`) : "–");
-  if (term) cell.firstChild.style.background = termColour(term);
-  return cell;
+  if (!term) return make("td", {}, "–");
+  const badge = make("b", { className: "term" }, `t${term}`);
+  badge.style.background = termColour(term);
+  return make("td", {}, badge);
 }
 
-/** Creates the table cell of a log entry. */
-function cell(log, now, index) {
+function entryCell(log, state, index) {
   if (index > log.last) return make("td");
-  if (index <= log.snapshot) return make("td", {}, make("i", { className: "entry kept", title: `${index}: covered by snapshot` }, "▪"));
-  const term = termAt(log, index), committed = now && index <= now.commit;
-  const [applied, written] = [index <= log.applied, !data.disks || index <= log.durable];
-  const entry = make("i", { className: `entry${applied ? " applied" : ""}${written ? "" : " unwritten"}` }, term ? String(term) : "?");
-  entry.title = `${index}: term ${term || "unknown"}${committed ? ", committed" : ""}${applied ? ", applied" : ""}${written ? "" : ", not on disk yet"}`;
+  if (index <= log.snapshot) {
+    const title = `${index}: covered by snapshot`;
+    return make("td", {}, make("i", { className: "entry kept", title }, "▪"));
+  }
+
+  const term = termAt(log, index);
+  const entry = make("i", { className: "entry" }, term ? String(term) : "?");
+  entry.title = `${index}: term ${term || "unknown"}`;
   entry.style.borderColor = termColour(term);
-  if (committed) [entry.style.background, entry.style.color] = [termColour(term), colours["on-term"]];
+  if (state && index <= state.commit) {
+    entry.title += ", committed";
+    entry.style.background = termColour(term);
+    entry.style.color = colours["on-term"];
+  }
+  if (index <= log.applied) {
+    entry.title += ", applied";
+    entry.classList.add("applied");
+  }
+  if (data.disks && index > log.durable) {
+    entry.title += ", not on disk yet";
+    entry.classList.add("unwritten");
+  }
   return make("td", {}, entry);
 }
 
-/** Shows the operations that contradict each other, or a valid order of those around the one at the cursor. */
+/** Shows the operations that contradict each other, or a valid order around the selected one. */
 function showOperations() {
   const { contradiction, operations, note } = data.clients;
-  const chosenOp = count ? about(sight.cursor)[0] : undefined;
-  if (contradiction && broken && broken.rule === "K6") showContradiction(contradiction, operations);
+  if (contradiction && broken?.rule === "K6") showContradiction(contradiction, operations);
   else fill(byId("contradiction"));
-  if (!chosenOp || !chosenOp.key || contradiction?.key === chosenOp.key) return fill(byId("operations"));
-  const ordered = operations.filter((op) => op.key === chosenOp.key && op.order).sort((a, b) => a.order - b.order);
-  const place = ordered.indexOf(chosenOp), from = Math.max(0, place - 3);
-  const item = (op) => make("li", { value: op.order, ariaCurrent: op === chosenOp }, operation(op));
-  fill(byId("operations"), make("h2", {}, `${chosenOp.name}: ${chosenOp.call}`),
-    place < 0 ? make("p", { className: "soft" }, chosenOp.outcome
-      ? "This operation is not in any ordering: either it had no effect or no ordering was computed." : "This operation never returned.")
-      : make("p", {}, `An order that explains all results for ${JSON.stringify(chosenOp.key)}:`),
-    place < 0 ? null : make("ol", { className: "order" }, ...ordered.slice(from, from + 7).map(item)),
-    note ? make("p", { className: "soft" }, note) : null);
+
+  const selected = count ? about(sight.cursor)[0] : undefined;
+  if (!selected?.key || contradiction?.key === selected.key) return fill(byId("operations"));
+  fill(byId("operations"), make("h2", {}, `${selected.name}: ${selected.call}`),
+    ...orderAround(selected, operations),
+    note ? softText(note) : null);
+}
+
+/** Lists an operation with its neighbours in a valid order, or says why it is in none. */
+function orderAround(selected, operations) {
+  if (!selected.order) {
+    if (!selected.outcome) return [softText("This operation never returned.")];
+    return [softText("This operation is not in any ordering: " +
+      "either it had no effect or no ordering was computed.")];
+  }
+
+  const ordered = operations.filter((op) => op.key === selected.key && op.order);
+  ordered.sort((a, b) => a.order - b.order);
+  const from = Math.max(0, ordered.indexOf(selected) - 3);
+  const item = (op) => make("li", { value: op.order, ariaCurrent: op === selected }, operation(op));
+  return [
+    make("p", {}, `An order that explains all results for ${JSON.stringify(selected.key)}:`),
+    make("ol", { className: "order" }, ...ordered.slice(from, from + 7).map(item)),
+  ];
 }
 
 function operation(op) {
-  const text = `${op.name} ${op.call}${op.outcome ? ` → ${op.outcome}` : ", never returned"}`;
-  return op.from === null ? text : make("button", { className: "way", onclick: () => choose(op.from) }, text);
+  const outcome = op.outcome ? ` → ${op.outcome}` : ", never returned";
+  const text = `${op.name} ${op.call}${outcome}`;
+  if (op.from === null) return text;
+  return make("button", { className: "way", onclick: () => choose(op.from) }, text);
+}
+
+/** Draws a bar for each operation. Only the order of their ends matters, so they are evenly spaced. */
+function contradictionBars(found, operations) {
+  const shown = found.operations.map((op) => operations[op]);
+  const ends = [...new Set(shown.flatMap((op) => [op.from, op.to ?? count]))].sort((a, b) => a - b);
+  const percent = (i) => ends.indexOf(i) / Math.max(1, ends.length - 1) * 100;
+  const item = (op, position) => {
+    const bar = make("span", { className: found.needed[position] ? "bar" : "bar loose" });
+    bar.style.marginLeft = `${percent(op.from)}%`;
+    bar.style.width = `${Math.max(2, percent(op.to ?? count) - percent(op.from))}%`;
+    return make("li", {}, operation(op), bar);
+  };
+  return make("ul", { className: "bars" }, ...shown.map(item));
 }
 
 function showContradiction(found, operations) {
-  const shown = found.operations.map((op) => operations[op]);
-  const times = [...new Set(shown.flatMap((op) => [op.from, op.to ?? count]))].sort((a, b) => a - b);
-  const part = (i) => times.indexOf(i) / Math.max(1, times.length - 1) * 100;
-  const item = (op, place) => {
-    const bar = make("span", { className: `bar${found.needed[place] ? "" : " loose"}` });
-    bar.style.marginLeft = `${part(op.from)}%`;
-    bar.style.width = `${Math.max(2, part(op.to ?? count) - part(op.from))}%`;
-    return make("li", {}, operation(op), bar);
-  };
-  const order = found.order.map((op) => make("li", {}, operation(operations[op])));
-  const left = found.leftOut.map((op) => operations[op].name).join(", ");
-  const could = found.couldFind.slice(0, 4).map((value) => JSON.stringify(value)).join(" or ");
-  fill(byId("contradiction"),
+  const panel = fill(byId("contradiction"),
     make("h2", {}, `These operations on ${JSON.stringify(found.key)} have no valid order`),
-    make("ul", { className: "bars" }, ...shown.map(item)),
-    found.needed.includes(false) ? make("p", { className: "soft" }, "Grey operations may have taken effect at any time.") : null,
-    order.length ? make("p", {}, left ? `The closest valid order does not include ${left}:` : "The closest valid order:") : null,
-    order.length ? make("ol", { className: "order" }, ...order) : null,
-    could && found.leftOut.length === 1 ? make("p", {}, `To fit into this order, it would have had to observe ${could}.`) : null,
-    found.minimal ? null : make("p", { className: "soft" }, "A smaller set of operations may be sufficient."));
+    contradictionBars(found, operations));
+  if (found.needed.includes(false)) {
+    panel.append(softText("Grey operations may have taken effect at any time."));
+  }
+
+  if (found.order.length) {
+    const leftOut = found.leftOut.map((op) => operations[op].name).join(", ");
+    const gap = leftOut ? ` does not include ${leftOut}` : "";
+    const items = found.order.map((op) => make("li", {}, operation(operations[op])));
+    panel.append(make("p", {}, `The closest valid order${gap}:`));
+    panel.append(make("ol", { className: "order" }, ...items));
+  }
+
+  const values = found.couldFind.slice(0, 4).map((value) => JSON.stringify(value)).join(" or ");
+  if (values && found.leftOut.length === 1) {
+    panel.append(make("p", {}, `To fit into this order, it would have had to observe ${values}.`));
+  }
+  if (!found.minimal) panel.append(softText("A smaller set of operations may be sufficient."));
 }

@@ -71,25 +71,76 @@ impl LaterTerm {
     }
 }
 
+/// Why a server may not act as the coordinator.
+struct Problem {
+    /// Continues "s1 recorded AppendEntry, but".
+    text: &'static str,
+    witness: Option<(Stamp, &'static str)>,
+}
+
+const NOT_ELECTED: Problem = Problem { text: "had not been elected", witness: None };
+
 impl Leadership {
-    /// Notes an action, and returns whether it must belong to a step after the one in which the
-    /// leadership ended. Another recorder need not mark where that step ends, but a step has one
-    /// input, and sends each follower one heartbeat at most.
-    fn note_action(&mut self, trigger: Trigger, record: &Record) -> bool {
-        let is_deposed =
-            record.state.map_or(self.ended.is_some(), |state| state.role != Role::Leader);
-        match record.event {
-            Event::CoordStepDown { .. } => self.stepped_down = Some(trigger),
-            Event::AppendEntry { to, ref entries, .. } if entries.is_empty() && is_deposed => {
-                if self.last_heartbeats.contains(to) {
-                    return true;
-                }
-                self.last_heartbeats.insert(to);
-            }
-            _ => {}
+    /// Returns the receiver if the record is a heartbeat from a server that no longer leads.
+    fn late_heartbeat(&self, record: &Record) -> Option<Server> {
+        let is_deposed = match record.state {
+            Some(state) => state.role != Role::Leader,
+            None => self.ended.is_some(),
+        };
+        match &record.event {
+            Event::AppendEntry { to, entries, .. } if entries.is_empty() && is_deposed => Some(*to),
+            _ => None,
         }
-        let has_input = trigger != Trigger::Other;
-        has_input && self.stepped_down.is_some_and(|earlier| earlier != trigger)
+    }
+
+    /// Remembers what [`is_after_last_step`](Self::is_after_last_step) needs for later actions.
+    fn note_action(&mut self, trigger: Trigger, record: &Record) {
+        if let Event::CoordStepDown { .. } = record.event {
+            self.stepped_down = Some(trigger);
+        }
+        if let Some(follower) = self.late_heartbeat(record) {
+            self.last_heartbeats.insert(follower);
+        }
+    }
+
+    /// Whether an action must belong to a step after the one in which the leadership ended. Another
+    /// recorder need not mark where that step ends, but a step has one input, and sends each
+    /// follower one heartbeat at most.
+    fn is_after_last_step(&self, trigger: Trigger, record: &Record) -> bool {
+        let has_new_input =
+            trigger != Trigger::Other && self.stepped_down.is_some_and(|last| last != trigger);
+        let is_second_heartbeat =
+            self.late_heartbeat(record).is_some_and(|to| self.last_heartbeats.contains(to));
+        has_new_input || is_second_heartbeat
+    }
+
+    /// Checks that this leadership still lasts at one of its server's actions.
+    fn check(&self, cx: &Context, server: Server, record: &Record) -> Result<(), Problem> {
+        let election = Some((self.elected, "elected"));
+        if self.elected.inc != record.at.inc {
+            return Err(Problem { text: "had restarted since its election", witness: election });
+        }
+
+        // A recorder may note the end of a leadership after the event that ended it.
+        if record.event.action() == Action::CoordStepDown {
+            return Ok(());
+        }
+
+        // Without a state, rely on the events that the server has recorded for later terms.
+        let is_too_late =
+            !cx.coverage.is_kit && self.is_after_last_step(cx.step(server).trigger, record);
+        if record.state.is_none()
+            && let Some(ended) = self.ended
+            && (is_too_late || !ended.may_be_current_step(cx, server))
+        {
+            let witness = Some((ended.at, "in a later term"));
+            return Err(Problem { text: "had already moved on to a later term", witness });
+        }
+
+        if is_too_late || !leads_in_step(cx, server, self.term, record) {
+            return Err(Problem { text: "was no longer the coordinator", witness: election });
+        }
+        Ok(())
     }
 }
 
@@ -137,43 +188,24 @@ impl Rule for ActsAsElected {
             _ => None,
         };
 
-        let is_too_late = match last_leadership {
-            Some(leadership) if !cx.coverage.is_kit => {
-                leadership.note_action(cx.step(server).trigger, record)
-            }
-            _ => false,
-        };
-
         // The server must have won that term's election, and must still be the coordinator.
-        let (problem, witness) = match *last_leadership {
-            None => ("had not been elected", None),
-            Some(leadership) if event_term.is_some_and(|term| term != leadership.term) => {
-                ("had not been elected", None)
+        let result = match last_leadership {
+            Some(leadership) if event_term.is_none_or(|term| term == leadership.term) => {
+                leadership.check(cx, server, record)
             }
-            Some(Leadership { elected, .. }) if elected.inc != at.inc => {
-                ("had restarted since its election", Some((elected, "elected")))
-            }
-            // A recorder may note the end of a leadership after the event that ended it.
-            Some(_) if record.event.action() == Action::CoordStepDown => return tally.met(),
-            // Rely on `ended` only if there is no state. The next case uses the state.
-            Some(Leadership { ended: Some(ended), .. })
-                if record.state.is_none()
-                    && (is_too_late || !ended.may_be_current_step(cx, server)) =>
-            {
-                ("had already moved on to a later term", Some((ended.at, "in a later term")))
-            }
-            Some(Leadership { term, elected, .. })
-                if is_too_late || !leads_in_step(cx, server, term, record) =>
-            {
-                ("was no longer the coordinator", Some((elected, "elected")))
-            }
-            Some(_) => return tally.met(),
+            _ => Err(NOT_ELECTED),
         };
+        if !cx.coverage.is_kit
+            && let Some(leadership) = last_leadership
+        {
+            leadership.note_action(cx.step(server).trigger, record);
+        }
+        let Err(Problem { text, witness }) = result else { return tally.met() };
 
         let name = record.event.action().name();
         let scope = event_term.map(|term| format!(" for term {term}")).unwrap_or_default();
         let failure = Failure::new(
-            format!("{server} recorded {name}{scope}, but {problem}."),
+            format!("{server} recorded {name}{scope}, but {text}."),
             format!("Only the current coordinator should record {name}."),
         );
         let failure = failure.shown_by_all(witness).shown_by(at, "acts as the coordinator");
