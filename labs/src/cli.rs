@@ -356,7 +356,7 @@ pub struct ExploreArguments {
 /// Arguments of `step`.
 #[derive(Debug, Args)]
 pub struct StepArguments {
-    /// Where to start: the end of a test run or trace, a script, or a demo [default: freshly
+    /// Where to start: the end of a test run or its trace, a script, or a demo [default: freshly
     /// started servers].
     #[arg(value_name = "TEST|FILE|DEMO")]
     pub what: Option<String>,

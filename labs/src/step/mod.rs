@@ -171,12 +171,44 @@ fn load_script(
     seed: Option<u64>,
     root: &Path,
 ) -> Result<Script, CliError> {
-    match (trace_run_id(name), seed) {
-        // The same test and seed give the same run, played with the current code.
-        (Some(RunId { name, seed }), None) => script_for_run(program, &name, seed, root),
-        (None, None) if !name.starts_with("lab") || Path::new(name).exists() => read(name, root),
-        (_, seed) => script_for_run(program, name, seed.unwrap_or(0), root),
+    let is_file = Path::new(name).is_file() || demo_path(name, root).is_file();
+    if is_file && let Some(seed) = seed {
+        return Err(CliError::usage(format!(
+            "cannot open {name}: only a test takes a seed. Omit the argument {seed}"
+        )));
     }
+
+    if let Some(run) = trace_run_id(name) {
+        return script_for_trace(program, name, run, root);
+    }
+    let is_test = !is_file && name.starts_with("lab") && !name.contains(['/', '.']);
+    if is_test || seed.is_some() {
+        script_for_run(program, name, seed.unwrap_or(0), root)
+    } else {
+        read(name, root)
+    }
+}
+
+/// Runs the test of a trace again. A trace contains neither a script nor the plan of a shrunk run.
+fn script_for_trace(
+    program: &Binary,
+    file: &str,
+    RunId { name, seed }: RunId,
+    root: &Path,
+) -> Result<Script, CliError> {
+    let test = scenario::current_name(&name);
+    if !program.list()?.iter().any(|scenario| scenario.name == test) {
+        return Err(CliError::usage(format!(
+            "cannot step through {file}: it is not the trace of a Raft test. If it is from a \
+             script or a demo, pass the script or the demo's name. Otherwise, use `cargo \
+             tracecheck view`"
+        )));
+    }
+    eprintln!(
+        "note: this shows the full run of {test} with seed {seed} and your current code, even if \
+         the trace is from a shrunk run"
+    );
+    script_for_run(program, test, seed, root)
 }
 
 fn read_questions(file: &Path) -> Result<serde_json::Value, CliError> {
@@ -337,9 +369,13 @@ pub fn script_path(test: &str, root: &Path) -> Option<PathBuf> {
     })
 }
 
+fn demo_path(name: &str, root: &Path) -> PathBuf {
+    root.join(Layout::of(root).demos_dir()).join(format!("{name}.script"))
+}
+
 /// Reads a script from a file or from a demo.
 fn read(name: &str, root: &Path) -> Result<Script, CliError> {
-    let demo = root.join(Layout::of(root).demos_dir()).join(format!("{name}.script"));
+    let demo = demo_path(name, root);
     let file = if !Path::new(name).exists() && demo.is_file() { &demo } else { Path::new(name) };
     let text = tracecheck::text::read(file).map_err(|error| {
         CliError::usage(format!(

@@ -39,6 +39,7 @@ fn main() -> ExitCode {
         step::an_impossible_step_is_explained_and_not_added,
         step::a_scripted_test_needs_no_seed,
         step::tests_are_found_by_their_full_names,
+        step::a_file_is_not_mistaken_for_a_test,
         step::scripts_that_cannot_start_are_reported,
         step::a_lost_message_is_sent_again,
         step::the_next_step_answers_a_question,

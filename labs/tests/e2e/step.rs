@@ -153,6 +153,27 @@ pub(crate) fn tests_are_found_by_their_full_names() {
     }
 }
 
+pub(crate) fn a_file_is_not_mistaken_for_a_test() {
+    // The header of a shrunk run is that of the full run.
+    let demo = "labs/demos/lost-vote.wrong.jsonl";
+    let text = fs::read_to_string(testkit::workspace_root().join(demo)).expect("the demo exists");
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    fs::write(file.path(), text.replacen("script", "lab2a_01_first_leader", 1))
+        .expect("the file can be written");
+    let trace = crate::path_text(file.path());
+
+    for (arguments, expected) in [
+        (&[trace][..], "even if the trace is from a shrunk run"),
+        (&[trace, "3"], "only a test takes a seed"),
+        (&["figure8", "3"], "only a test takes a seed"),
+        (&[demo], "pass the script or the demo's name"),
+        (&["labs/missing.script"], "neither a script nor a demo"),
+    ] {
+        let stderr = export(arguments);
+        assert!(stderr.contains(expected), "{arguments:?}: {stderr}");
+    }
+}
+
 pub(crate) fn scripts_that_cannot_start_are_reported() {
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     // The first two logs break a rule while the third server is still starting.
