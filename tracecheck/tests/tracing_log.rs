@@ -40,6 +40,12 @@ impl Log {
         self.record(to, "ReceiveTokenTrace", token)
     }
 
+    /// Records an operation on the key `k`, and its result.
+    fn operate(&mut self, client: &str, tag: &str, value: &str) -> &mut Log {
+        let body = json!({ "OpId": self.lines.len(), "Key": "k", "Value": value });
+        self.record(client, tag, body.clone()).record(client, &format!("{tag}ResultRecvd"), body)
+    }
+
     fn text(&self) -> String {
         self.lines.iter().map(|line| format!("{line}\n")).collect()
     }
@@ -286,6 +292,34 @@ fn a_clock_that_starts_again_needs_tokens_in_their_order() {
     assert_eq!(judge("check", &log).code, 3);
     log.lines.retain(|line| line["Body"]["Token"].is_null());
     assert_eq!(judge("check", &log).code, 3);
+}
+
+#[test]
+fn a_restart_is_found_in_a_log_without_the_first_lines_of_a_tracer() {
+    // With one line missing, a counter repeats. With three, the clock has lost an entry instead.
+    for missing_lines in [1, 3] {
+        let mut log = Log::default();
+        log.send("server1", "client").operate("client", "Put", "a");
+        log.send("server1", "client").send("server1", "client").operate("client", "Put", "b");
+        log.clocks.insert("client".into(), [("client".into(), missing_lines)].into());
+        log.operate("client", "Get", "b");
+        log.lines.retain(|line| line["Body"]["Token"].is_null());
+        let CliOutput { code, out, .. } = judge("linearizable", &log);
+        assert_eq!(code, 0, "{out}");
+    }
+}
+
+#[test]
+fn counters_from_before_a_restart_do_not_order_later_operations() {
+    for (is_put_before_restart, expected_code) in [(true, 1), (false, 3)] {
+        let mut log = Log::default();
+        log.operate("writer", if is_put_before_restart { "Put" } else { "Other" }, "a");
+        log.send("writer", "reader").clocks.remove("writer");
+        log.operate("writer", if is_put_before_restart { "Other" } else { "Put" }, "a");
+        log.operate("reader", "Get", "");
+        let CliOutput { code, out, .. } = judge("linearizable", &log);
+        assert_eq!(code, expected_code, "{out}");
+    }
 }
 
 #[test]

@@ -100,18 +100,18 @@ pub(super) fn field<'a>(object: &'a Value, names: &[&str]) -> Option<&'a Value> 
 
 /// Sorts the entries by their clocks if their order contradicts the clocks. Returns whether it did.
 pub(crate) fn sort(entries: &mut [Entry]) -> bool {
+    // If a tracer's clock starts again, only the file's order is reliable.
+    let mut tracers: BTreeMap<&String, Vec<&Moment>> = BTreeMap::new();
+    for Entry { moment, .. } in &*entries {
+        tracers.entry(&moment.tracer).or_default().push(moment);
+    }
+    if tracers.into_values().any(has_restarted) {
+        return false;
+    }
+
     let mut highest_counters: BTreeMap<&String, u64> = BTreeMap::new();
-    let mut started = BTreeSet::new();
     let mut is_out_of_order = false;
     for Entry { moment, .. } in &*entries {
-        // A tracer that restarts may count from 1 again. Then only the file's order is reliable.
-        if moment.own_counter() == 1 {
-            let is_first_start = started.insert(&moment.tracer);
-            if !is_first_start {
-                return false;
-            }
-        }
-
         // The entry is out of order if the clock of an earlier line already includes it.
         let highest = highest_counters.get(&moment.tracer);
         is_out_of_order |= highest.is_some_and(|highest| *highest >= moment.own_counter());
@@ -130,16 +130,36 @@ pub(crate) fn sort(entries: &mut [Entry]) -> bool {
     is_out_of_order
 }
 
-/// Returns the first line in which a tracer's counter starts again. The entries are sorted.
-pub(super) fn find_reset(entries: &[Entry]) -> Option<u64> {
-    let mut counters = BTreeMap::new();
-    for Entry { line, moment, .. } in entries {
-        let previous = counters.insert(&moment.tracer, moment.own_counter());
-        if previous
-            .is_some_and(|previous| previous > moment.own_counter() || moment.own_counter() == 1)
+/// Whether one tracer's moments, in the file's order, show that its clock has started again.
+fn has_restarted(mut moments: Vec<&Moment>) -> bool {
+    if !moments.windows(2).any(|pair| is_reset(pair[0], pair[1])) {
+        return false;
+    }
+
+    // The lines may only be shuffled. Then no counter repeats, and the clock never loses anything.
+    moments.sort_by_key(|moment| moment.own_counter());
+    moments.windows(2).any(|pair| {
+        pair[0].own_counter() == pair[1].own_counter()
+            || pair[0].clock.iter().any(|(tracer, count)| pair[1].counter(tracer) < *count)
+    })
+}
+
+/// Whether a tracer's counter starts again between two of its consecutive moments.
+fn is_reset(previous: &Moment, next: &Moment) -> bool {
+    previous.own_counter() > next.own_counter() || next.own_counter() == 1
+}
+
+/// Returns the lines that tracers record after their counters have started again. The entries are
+/// sorted.
+pub(crate) fn lines_after_resets(entries: &[Entry]) -> BTreeSet<u64> {
+    let mut lines = BTreeSet::new();
+    let mut latest: BTreeMap<&String, &Entry> = BTreeMap::new();
+    for entry in entries {
+        if let Some(previous) = latest.insert(&entry.moment.tracer, entry)
+            && (lines.contains(&previous.line) || is_reset(&previous.moment, &entry.moment))
         {
-            return Some(*line);
+            lines.insert(entry.line);
         }
     }
-    None
+    lines
 }

@@ -7,6 +7,6 @@ mod nodes;
 mod records;
 mod tags;
 
-pub(crate) use entry::{Entry, Moment, sort};
+pub(crate) use entry::{Entry, Moment, lines_after_resets, sort};
 pub(crate) use nodes::Nodes;
 pub(crate) use records::{Conversion, convert};

@@ -1,6 +1,6 @@
 //! Converts a whole log to a header and records, whose causes yield the order of the clocks.
 
-use super::entry::{Entry, Moment, find_reset, sort};
+use super::entry::{Entry, Moment, lines_after_resets, sort};
 use super::events::{self, Events, has_evidence};
 use super::nodes::Nodes;
 use std::collections::BTreeMap;
@@ -134,7 +134,7 @@ struct Builder<'a> {
 impl<'a> Builder<'a> {
     /// Once a counter has gone back, only tokens show which entries caused which.
     fn order_doubt(&self, entries: &[Entry]) -> Option<String> {
-        let line = find_reset(entries)?;
+        let line = lines_after_resets(entries).pop_first()?;
         if !self.tokens.is_empty() && !self.has_unknown_token {
             return None;
         }

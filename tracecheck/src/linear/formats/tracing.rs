@@ -12,7 +12,7 @@
 
 use super::{Format, LoadError, Loaded, describe_cut};
 use crate::linear::History;
-use crate::tracing_log::{Entry, Moment, Nodes, sort};
+use crate::tracing_log::{Entry, Moment, Nodes, lines_after_resets, sort};
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_schema::{KvCall, KvOutcome};
 
@@ -20,6 +20,8 @@ use tracecheck_schema::{KvCall, KvOutcome};
 #[derive(Clone, Debug, Default)]
 pub struct Causality {
     moments: BTreeMap<u64, Moment>,
+    /// The lines of tracers whose clocks have started again.
+    after_resets: BTreeSet<u64>,
     /// Whether the lines were sorted because the file order contradicted the clocks.
     pub sorted: bool,
 }
@@ -27,10 +29,12 @@ pub struct Causality {
 impl Causality {
     /// Whether the event on `line` happened before the event on `later`.
     pub fn happened_before(&self, line: u64, later: u64) -> bool {
-        match (self.moments.get(&line), self.moments.get(&later)) {
-            (Some(line), Some(later)) => line.happened_before(later),
-            _ => false,
-        }
+        let Some(first) = self.moments.get(&line) else { return false };
+        let Some(second) = self.moments.get(&later) else { return false };
+
+        // Another tracer may know this counter from before the restart.
+        let is_ambiguous = self.after_resets.contains(&line) && first.tracer != second.tracer;
+        !is_ambiguous && first.happened_before(second)
     }
 }
 
@@ -59,6 +63,7 @@ pub(super) fn read(text: &str) -> Result<Loaded, LoadError> {
     }
 
     let sorted = sort(&mut entries);
+    let after_resets = lines_after_resets(&entries);
     remove_echoes(&mut entries);
     let mut clients = Clients::default();
     for entry in entries {
@@ -67,7 +72,7 @@ pub(super) fn read(text: &str) -> Result<Loaded, LoadError> {
         }
     }
 
-    let causality = Some(Causality { moments: clients.moments, sorted });
+    let causality = Some(Causality { moments: clients.moments, after_resets, sorted });
     Ok(Loaded { cut, causality, ..Loaded::new(clients.history, Format::Tracing) })
 }
 
