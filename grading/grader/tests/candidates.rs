@@ -3,6 +3,7 @@
 use crate::intake::{ELECTION, Fixture, student_file_list};
 use crate::repository::try_git;
 use crate::support::{listed_test, run_grade, write_grades};
+use grader::commands::dry_run;
 use grader::grades::backdated;
 use grader::grades::candidates::{Candidates, Source};
 use grader::grades::gradebook::{Gradebook, Member, Row};
@@ -130,6 +131,31 @@ fn assert_grade(row: &Row, points: f64, question: &str) {
     let flags = row.flag_messages().concat();
     assert_eq!(row.points("").points, points, "{flags}");
     assert!(flags.ends_with(question) && flags.is_empty() == question.is_empty(), "{flags}");
+}
+
+pub(crate) fn a_dry_run_counts_a_backdated_commit_at_the_fetch() {
+    for (first_day, expected) in
+        [(None, "2 days late\n"), (Some("09-29"), "2 days late, unless the commit of 2020-09-29")]
+    {
+        let course = Course::new(RULES);
+        if let Some(day) = first_day {
+            course.commit(day, "+++");
+        }
+        course.fetch_on("10-03");
+        course.commit("09-30", "++++++++");
+        assert_eq!(run_grade(course.folder.path(), &["clone"]).0, Some(0));
+
+        let files = student_file_list();
+        let mut class = intake::find(&course.folder.path().join("class")).expect("it is readable");
+        backdated::correct_time(&mut class.submissions[0], &course.store, &files).expect("valid");
+        let rules = format!("zone = 'UTC'\n{RULES}");
+        let rubric = Rubric::parse(&rules, &[listed_test("lab2a_0x", 1)]).expect("it is valid");
+        let matches = people::link(None, &class.submissions);
+        let fetches = dry_run::read_fetches(&class, &course.store).expect("it is readable");
+        let table =
+            dry_run::table(&class, &matches, &files, &rubric, &["lab2a".to_owned()], &fetches);
+        assert!(table.contains(expected), "{table}");
+    }
 }
 
 pub(crate) fn the_points_of_a_backdated_commit_wait_for_a_decision() {

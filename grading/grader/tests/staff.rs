@@ -107,6 +107,7 @@ fn dry_run_lists_submissions_by_student() {
         &kit().student_files,
         &Rubric::default(),
         &[],
+        &Default::default(),
     );
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(

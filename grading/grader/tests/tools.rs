@@ -13,6 +13,7 @@ mod support;
 
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![
+        candidates::a_dry_run_counts_a_backdated_commit_at_the_fetch,
         candidates::the_points_of_a_backdated_commit_wait_for_a_decision,
         candidates::only_the_points_that_depend_on_a_date_wait,
         candidates::a_fetch_that_is_shared_later_needs_a_decision,

@@ -10,7 +10,6 @@ use crate::commands::dry_run;
 use crate::commands::regrade::{self, Regrade};
 use crate::delivery::machines;
 use crate::grades::backdated;
-use crate::grades::choices::Choices;
 use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::ledger::Ledger;
@@ -93,8 +92,8 @@ pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliE
             &run.kit.student_files,
             &run.rubric,
             &run.parts,
-            &Choices::load(&run.store)?,
-        );
+            &run.store,
+        )?;
     } else {
         run.execute(notes)?;
     }

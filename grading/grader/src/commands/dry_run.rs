@@ -5,13 +5,15 @@ use crate::grades::choices::{Choice, Choices};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::member::{Member, Timing, with_unlisted};
 use crate::grades::record::lab;
-use crate::intake::{self, ClassContents, History, Platform, Submission};
+use crate::grades::store::Store;
+use crate::intake::{self, ClassContents, Fetches, History, Platform, Submission};
 use crate::people::{
     LateRule, MatchedClass, MatchedStudent, Person, Rubric, days_late, format_time,
 };
 use crate::text::single_line as one_line;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use labs::error::CliError;
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 use std::cell::OnceCell;
@@ -25,9 +27,12 @@ pub fn print(
     student_files: &StudentFiles,
     rubric: &Rubric,
     parts: &[String],
-    choices: &Choices,
-) {
-    say!("{}", table(contents, matches, student_files, rubric, parts).trim_end());
+    store: &Store,
+) -> Result<(), CliError> {
+    let choices = &Choices::load(store)?;
+    let fetches = read_fetches(contents, store)?;
+
+    say!("{}", table(contents, matches, student_files, rubric, parts, &fetches).trim_end());
     for rule in &describe_rules(rubric) {
         say!("{rule}");
     }
@@ -37,6 +42,24 @@ pub fn print(
     for note in notes(contents, matches, rubric, parts, choices) {
         note!("{note}");
     }
+    Ok(())
+}
+
+/// Returns the fetches of each repository, by the ID of its submission.
+///
+/// # Errors
+/// Returns an error if a record of fetches is damaged.
+pub fn read_fetches(
+    contents: &ClassContents,
+    store: &Store,
+) -> Result<BTreeMap<String, Fetches>, CliError> {
+    let mut by_id = BTreeMap::new();
+    for submission in &contents.submissions {
+        if let Some(fetches) = store.fetches(submission)? {
+            by_id.insert(submission.id.clone(), fetches);
+        }
+    }
+    Ok(by_id)
 }
 
 /// Returns the notes about times, and about the flags that staff have not decided yet.
@@ -79,6 +102,7 @@ pub fn table(
     student_files: &StudentFiles,
     rubric: &Rubric,
     parts: &[String],
+    fetches: &BTreeMap<String, Fetches>,
 ) -> String {
     // The stand-ins for unmatched submissions follow the class list. Label them with `?`.
     let mut students = with_unlisted(matches, &contents.submissions);
@@ -92,8 +116,10 @@ pub fn table(
         let mut description = match submission_of(student, contents) {
             None => "nothing".to_owned(),
             Some(submission) => {
+                let person = &student.person;
+                let fetches = fetches.get(&submission.id);
                 describe(submission, student_files, rubric)
-                    + &describe_deadlines(&student.person, submission, student_files, rubric, parts)
+                    + &describe_deadlines(person, submission, fetches, student_files, rubric, parts)
             }
         };
         if !student.person.group.is_empty() {
@@ -181,6 +207,7 @@ fn describe(submission: &Submission, student_files: &StudentFiles, rubric: &Rubr
 fn describe_deadlines(
     person: &Person,
     submission: &Submission,
+    fetches: Option<&Fetches>,
     student_files: &StudentFiles,
     rubric: &Rubric,
     parts: &[String],
@@ -199,7 +226,7 @@ fn describe_deadlines(
     for ((due, deadline), group) in &groups {
         let names = group_prefix(group, parts);
         let extension_note = if *due > *deadline + rubric.grace { " (extended)" } else { "" };
-        let verdict = describe_lateness(submission, *due, &zone, student_files, &history);
+        let verdict = describe_lateness(submission, fetches, *due, &zone, student_files, &history);
         text += &format!("; {names}due {}{extension_note}: {verdict}", format_time(&zone, *due));
     }
     if let Some(days) = person.late_days {
@@ -228,6 +255,7 @@ fn group_prefix(group: &[&str], parts: &[String]) -> String {
 /// Says whether a submission meets a deadline. Its `history` is read only if it is late.
 fn describe_lateness(
     submission: &Submission,
+    fetches: Option<&Fetches>,
     due: Timestamp,
     zone: &TimeZone,
     student_files: &StudentFiles,
@@ -245,8 +273,9 @@ fn describe_lateness(
     };
 
     let history = history.get_or_init(|| History::for_submission(submission, student_files));
-    let on_time =
-        history.as_ref().and_then(|history| last_version_before(history, due, student_files));
+    let on_time = history
+        .as_ref()
+        .and_then(|history| last_version_before(history, fetches, due, student_files));
     let Some((files, time)) = on_time else { return late };
 
     let time = format_time(zone, time);
@@ -260,10 +289,19 @@ fn describe_lateness(
 /// Returns the files and the time of the last commit before a deadline.
 fn last_version_before(
     history: &History,
+    fetches: Option<&Fetches>,
     due: Timestamp,
     student_files: &StudentFiles,
 ) -> Option<(Files, Timestamp)> {
-    let commit = history.lines().into_iter().flatten().find(|commit| commit.time <= due)?;
+    // As in a real run, a commit counts no earlier than the last fetch that lacked it.
+    let mut commits = history.lines().concat();
+    if let Some(fetches) = fetches {
+        for commit in &mut commits {
+            fetches.correct(commit);
+        }
+    }
+
+    let commit = commits.into_iter().find(|commit| commit.time <= due)?;
     let extracted = history.files(commit.commit.as_ref()?, student_files)?;
     Some((extracted.files, commit.time))
 }

@@ -103,6 +103,7 @@ fn the_dry_run_shows_times_deadlines_and_late_days() {
         &student_file_list(),
         &rubric,
         &PARTS.map(str::to_owned),
+        &Default::default(),
     );
     let lines: Vec<&str> = table.lines().collect();
     let expected = "2026-10-04 12:00 CEST by list of times): 1 file; lab2 due 2026-10-02 23:59 \

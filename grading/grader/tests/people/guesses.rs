@@ -247,7 +247,14 @@ fn notes_stay_short_for_600_students_and_the_dry_run_has_the_rest() {
     let times = Times::parse(&times, &TimeZone::UTC).expect("it is valid");
     let time_notes = times.apply(&mut submissions, &matches);
     let contents = ClassContents { submissions, notes: Vec::new() };
-    let table = dry_run::table(&contents, &matches, &student_file_list(), &Rubric::default(), &[]);
+    let table = dry_run::table(
+        &contents,
+        &matches,
+        &student_file_list(),
+        &Rubric::default(),
+        &[],
+        &Default::default(),
+    );
 
     let notes = [matches.notes, time_notes.shown].concat();
     assert!(notes.len() < 20 && notes.iter().all(|note| note.len() < 500), "{notes:#?}");
