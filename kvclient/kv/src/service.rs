@@ -12,6 +12,12 @@ use kv_store::{Done, Event, Keys, LeaseId, Pair, Read, Revision};
 use labrpc::context;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// How long a server may hold the request with which `service run` watches its address.
+const MAX_WATCH_TIME: Duration = Duration::from_secs(4);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Subcommand)]
 pub(crate) enum ServiceCommand {
@@ -91,16 +97,55 @@ async fn lease_of(requester: &Requester, name: &str, address: &str) -> Option<Le
     Some(pairs.first()?.lease)
 }
 
+/// Registers addresses, and returns the revision of the last write.
 async fn register(
     requester: &Requester,
     name: &str,
     addresses: &[String],
     lease: LeaseId,
-) -> Result<(), Failure> {
+) -> Result<Revision, Failure> {
+    let mut revision = 0;
     for command in services::register(name, addresses, lease) {
-        requester.execute(&command).await?;
+        revision = requester.execute(&command).await?.revision;
     }
-    Ok(())
+    Ok(revision)
+}
+
+/// Registers an address again whenever another instance has taken it over, and has then ended.
+async fn keep_registered(
+    requester: &Requester,
+    name: &str,
+    address: &str,
+    lease: LeaseId,
+    registered_at: Revision,
+) -> ! {
+    let keys = Keys::One(key(name, address).as_str().into());
+    let within_ms = MAX_WATCH_TIME.min(requester.timeout / 2).as_millis() as u64;
+    let handle_events = async |from: Option<Revision>| -> Result<Revision, Failure> {
+        let Events { events, next } = requester.events(&keys, from, within_ms).await?;
+        if let Some(Event::Delete(_, _, Some(deleted))) = events.last() {
+            // Unless it had a lease that has ended, the address was deregistered on purpose.
+            let ttl = requester.ask(async |node| node.remaining(context(), deleted.lease).await);
+            if deleted.lease != 0 && ttl.await?.is_none() {
+                register(requester, name, &[address.to_owned()], lease).await?;
+            }
+        }
+        Ok(next)
+    };
+
+    // No failure ends the command: only the loss of its own lease does.
+    let mut from = Some(registered_at + 1);
+    loop {
+        match handle_events(from).await {
+            Ok(next) => from = Some(next),
+            Err(Failure::Cluster(_)) => sleep(RETRY_DELAY).await,
+            Err(_) => {
+                // The revision may have been compacted, so continue with the current one.
+                from = None;
+                sleep(RETRY_DELAY).await;
+            }
+        }
+    }
 }
 
 async fn renew(
@@ -212,8 +257,11 @@ pub(crate) async fn main(
             return with_lease(requester, &subject, ttl, async |lease| {
                 let addresses = std::slice::from_ref(&address);
                 let previous = lease_of(requester, &name, &address).await;
-                register(requester, &name, addresses, lease.id).await?;
-                let code = leased_command::run(lease, &stop, &command, &[]).await;
+                let revision = register(requester, &name, addresses, lease.id).await?;
+                let code = tokio::select! {
+                    code = leased_command::run(lease, &stop, &command, &[]) => code,
+                    never = keep_registered(requester, &name, &address, lease.id, revision) => never,
+                };
 
                 // Hand the address back to an earlier instance. This fails if that has ended.
                 if let Some(previous) = previous

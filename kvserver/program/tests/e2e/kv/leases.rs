@@ -2,6 +2,7 @@
 
 use super::command::{Kv, negative_result, run};
 use kv_testing::{Cluster, wait_for, wait_until};
+use labrpc::process::Process;
 use std::io::{BufRead, BufReader};
 
 pub(crate) fn keys_are_deleted_when_their_lease_expires(cluster: &mut Cluster) {
@@ -57,6 +58,32 @@ fn keep_alive_outlasts_an_outage() {
     let renewal = renewals.next();
     kv.kill().and_then(|()| kv.wait()).expect("kv ends");
     assert!(renewal.is_some(), "kv gave up");
+}
+
+#[test]
+fn a_running_service_gets_its_address_back_unless_it_was_deregistered() {
+    let cluster = Cluster::start(1);
+    let servers = format!("--servers={}", cluster.address(1));
+    let kv = |line: &str| {
+        let words: Vec<&str> = line.split(' ').chain([&*servers]).collect();
+        run(cluster.folder(), &words, "")
+    };
+    let has_own_lease = || kv("service renew web a:1").1 == "60 s\n";
+    let mut command = cluster.kv_command(&[&servers, "service", "run", "--ttl=60", "web", "a:1"]);
+    let _service = Process::start_piped(&mut command).expect("kv starts");
+    wait_until("the service is registered", has_own_lease);
+
+    for _ in 0..2 {
+        kv("service register web a:1 --ttl=1");
+        wait_until("the other lease has expired", || kv("lease list").1.lines().count() == 1);
+        wait_until("the service is registered again", has_own_lease);
+    }
+
+    kv("service register web a:1 --ttl=600");
+    kv("service deregister web a:1");
+    kv("lease grant 1");
+    wait_until("a second has passed", || kv("lease list").1.lines().count() == 2);
+    assert_eq!(kv("service list web"), negative_result("web has no registered addresses"));
 }
 
 pub(crate) fn services_are_registered_until_their_lease_expires(cluster: &mut Cluster) {
