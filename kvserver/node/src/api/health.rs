@@ -234,6 +234,11 @@ impl Health {
             return None;
         }
 
+        // A removed server gets no heartbeats, so it cannot tell whether the others have a leader.
+        if self.router.is_removed() {
+            return Some("this server follows no leader, because it has been removed".to_owned());
+        }
+
         // Followers hear from each other only in elections, so silence means nothing before one.
         let election_time = 3 * self.issuer.settings.election_timeout;
         let max_silence_ms = MAX_SILENCE_MS.max(election_time.as_millis() as u64);

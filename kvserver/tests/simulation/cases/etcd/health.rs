@@ -65,6 +65,11 @@ async fn health_checks_fail_after_a_removal_and_without_a_quorum(servers: &Serve
     assert_eq!(client.call("grpc.health.v1.Health/Check", &request).await, Ok(expected.clone()));
     assert_eq!(updates.next().await, Ok(Some(expected)));
 
+    // The cluster has a leader, so s3 must not deny that, or suggest a recovery.
+    wait_until("s3 has no leader", async || servers.status(3).await.leader.is_none()).await;
+    let checks = servers.node(3).checks(context()).await.expect("the server is running");
+    assert!(!format!("{checks:?}").contains("there is no leader"), "{checks:?}");
+
     servers.machine(2).kill();
     for server in [1, 3] {
         for path in ["/health", "/readyz"] {
