@@ -44,6 +44,7 @@ fn main() -> ExitCode {
         step::a_lost_message_is_sent_again,
         step::the_next_step_answers_a_question,
         step::automatic_play_has_the_selected_faults_and_is_reproducible,
+        step::a_double_click_delivers_even_if_the_message_moves,
         step::nothing_is_obscured_on_a_small_screen,
         step::requests_with_a_wrong_path_or_host_are_rejected,
     ];

@@ -290,6 +290,25 @@ pub(crate) fn automatic_play_has_the_selected_faults_and_is_reproducible() {
     assert_eq!(browser.eval("byId('crashes').disabled"), true);
 }
 
+pub(crate) fn a_double_click_delivers_even_if_the_message_moves() {
+    let mut browser = Browser::start();
+    let step = Step::start(&[]);
+    browser.open(&step.url);
+    select_part(&mut browser, 0);
+    // The first click closes any other message, so the second one can land anywhere.
+    for key in ["s1->s2 prevote", "drop s1->s2 prevote", "to s2"] {
+        click(&mut browser, "timeout s1 election");
+        click(&mut browser, "s1->s2 prevote");
+        browser.eval(&format!(
+            "document.querySelector('[data-key=\"{key}\"]')
+                .dispatchEvent(new MouseEvent('click', {{ bubbles: true, detail: 2 }}))"
+        ));
+        browser.eval(WAIT_UNTIL_IDLE);
+        let last_step = browser.eval("session.steps.at(-1)").to_string();
+        assert!(last_step.contains("deliver s1->s2 prevote"), "{key}: {last_step}");
+    }
+}
+
 pub(crate) fn nothing_is_obscured_on_a_small_screen() {
     let mut browser = Browser::start();
     let step = Step::start(&["lab4b_03"]);

@@ -7,7 +7,7 @@ function card({ name, state }) {
   if (!state) {
     const isPlayed = !isReal(name);
     return place(make("section", { className: "server down", ariaLabel: name }, make("h2", {}, `${name} ${isPlayed ? "is controlled by the script" : "is down"}`),
-      isPlayed ? null : make("p", {}, doing("Restart", `restart ${name}`)), printsOf(name)));
+      isPlayed ? null : make("p", {}, stepButton("Restart", `restart ${name}`)), printsOf(name)));
   }
   const fact = (text, get, what) => factOf(name, text, get, what);
   const has = (get) => (moment) => { const own = serverAt(moment, name); return own ? get(own) : null; };
@@ -18,19 +18,19 @@ function card({ name, state }) {
     hasLog() ? fact(`commit ${state.commit}`, has((own) => own.commit), `has commit index ${state.commit}`) : null,
   ];
   const { disk } = state;
-  const timers = state.timers.map((timer) => doing(`◔ ${timer}`, `timeout ${name} ${timer}`, `Fire the timer: ${TIMERS[timer] ?? timer}`));
+  const timers = state.timers.map((timer) => stepButton(`◔ ${timer}`, `timeout ${name} ${timer}`, `Fire the timer: ${TIMERS[timer] ?? timer}`));
   const section = make("section", { className: `server ${state.role}`, ariaLabel: `${name}, ${ROLES[state.role]}, term ${state.term}` },
     make("h2", {}, name, fact(ROLES[state.role], has((own) => own.role), `is ${state.role}`), term),
     make("p", {}, ...facts),
     state.members ? make("p", { className: "soft" }, state.members, ...changes(name, state)) : null,
     hasLog() || state.log.length ? logOf(name, state) : null,
     disk ? make("p", { className: "soft" }, `disk: t${disk.term}, ${disk.vote ? `vote ${disk.vote}` : "no vote"}${hasLog() ? `, log to ${disk.last}` : ""}`,
-      state.unsynced ? doing(`Sync ${plural(state.unsynced, "write")}`, `sync ${name}`, "Make all writes durable") : null) : null,
+      state.unsynced ? stepButton(`Sync ${plural(state.unsynced, "write")}`, `sync ${name}`, "Make all writes durable") : null) : null,
     knownOf(name, state),
-    make("p", {}, ...timers, hasLog() ? doing("Propose", `propose ${name} ${newCommand()}`, "Propose a command on behalf of the service") : null,
-      hasLog() && hasDisks() && state.commit > state.snapshot ? doing("Snapshot", `snapshot ${name} ${state.commit} upto${state.commit}`) : null,
-      canCrash() ? doing("Crash", hasDisks() ? `crash ${name} keep=0` : `crash ${name}`, "Unsynced writes are lost") : null,
-      isCutOff(name) ? doing("Heal", `heal ${name}`, "Reconnect the server") : doing("Cut off", `cut ${name}`, "Drop all messages to and from this server")),
+    make("p", {}, ...timers, hasLog() ? stepButton("Propose", `propose ${name} ${newCommand()}`, "Propose a command on behalf of the service") : null,
+      hasLog() && hasDisks() && state.commit > state.snapshot ? stepButton("Snapshot", `snapshot ${name} ${state.commit} upto${state.commit}`) : null,
+      canCrash() ? stepButton("Crash", hasDisks() ? `crash ${name} keep=0` : `crash ${name}`, "Unsynced writes are lost") : null,
+      isCutOff(name) ? stepButton("Heal", `heal ${name}`, "Reconnect the server") : stepButton("Cut off", `cut ${name}`, "Drop all messages to and from this server")),
     printsOf(name));
   section.classList.toggle("marked", (session.ended?.witnesses ?? []).some((witness) => witness.server === name && witness.step === session.at));
   return place(section);
@@ -72,7 +72,7 @@ function changes(name, state) {
   if (state.role !== "leader") return [];
   return now().servers.map((server) => server.name).map((other) => {
     const stays = voters.includes(other), next = stays ? voters.filter((one) => one !== other) : [...voters, other].sort();
-    return next.length ? doing(`${stays ? "−" : "+"} ${other}`, `change ${name} voters=${next}`, stays ? `Remove ${other}` : `Add ${other}`) : null;
+    return next.length ? stepButton(`${stays ? "−" : "+"} ${other}`, `change ${name} voters=${next}`, stays ? `Remove ${other}` : `Add ${other}`) : null;
   });
 }
 
