@@ -19,6 +19,10 @@ impl World {
                 let advice = "Name a server that the `real` line does not list.";
                 Err(self.impossible_step(message, advice, link.from))
             }
+            Step::Ask(ScriptedRequest { link, .. }) | Step::Retry(link) => {
+                self.require_running(link.to)
+            }
+            Step::ExpectNothing { link, .. } => self.require_real(link.from),
             Step::Crash(server, _)
             | Step::Sync(server, _)
             | Step::Snapshot(server, ..)
