@@ -60,6 +60,11 @@ impl Schedule {
         self.end.is_some_and(|end| end < time + END_MARGIN)
     }
 
+    /// Returns when the operation with this number is due; `None` if the rate is unlimited.
+    fn due(&self, number: u64) -> Option<Instant> {
+        Some(self.start + Duration::from_secs_f64(number as f64 / self.rate?))
+    }
+
     /// Waits until the next operation is due. Returns `None` if the run is over.
     pub(crate) async fn next(&self) -> Option<ScheduledOperation> {
         let now = Instant::now();
@@ -68,17 +73,20 @@ impl Schedule {
             return None;
         }
         let number = self.started_count.fetch_add(1, Ordering::Relaxed);
-        if self.planned_count.is_some_and(|count| number >= count) {
+        if let Some(count) = self.planned_count
+            && number >= count
+        {
             // Ending early would overstate the rate.
-            sleep_until(self.end?).await;
+            sleep_until(self.end.or_else(|| self.due(count))?).await;
             return None;
         }
 
         // Without a rate, the operation starts at once.
-        let Some(rate) = self.rate else { return Some(ScheduledOperation { number, due: now }) };
+        let Some(due) = self.due(number) else {
+            return Some(ScheduledOperation { number, due: now });
+        };
 
         // At a fixed rate, a late operation still counts from the time at which it was due.
-        let due = self.start + Duration::from_secs_f64(number as f64 / rate);
         if due <= now {
             return Some(ScheduledOperation { number, due });
         }

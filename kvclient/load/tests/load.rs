@@ -135,9 +135,11 @@ fn latency_includes_waiting_at_a_fixed_rate() {
 
 #[test]
 fn a_run_lasts_for_its_duration_at_a_low_rate() {
-    let plan = Plan { rate: Some(0.1), ..plan(1, Length::Time(300 * MS)) };
-    let report = run_plan(&FakeStore::default(), &plan);
-    assert!(report.seconds >= 0.3 && report.operations + report.failed == 1, "{report}");
+    for (rate, length) in [(0.1, Length::Time(300 * MS)), (3.0, Length::Operations(1))] {
+        let plan = Plan { rate: Some(rate), ..plan(1, length) };
+        let report = run_plan(&FakeStore::default(), &plan);
+        assert!(report.seconds >= 0.3 && report.operations + report.failed == 1, "{report}");
+    }
 }
 
 #[test]

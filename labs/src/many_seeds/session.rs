@@ -62,7 +62,7 @@ impl Options<'_> {
         from.checked_add(seeds.get()).ok_or_else(|| {
             CliError::usage(format!(
                 "cannot run {seeds} seeds from {from}: the largest seed is {}",
-                u64::MAX
+                u64::MAX - 1
             ))
         })
     }
@@ -230,7 +230,8 @@ impl Session {
     /// Returns an error if a batch cannot be saved, or if the test program crashes and the options
     /// say to stop on a crash.
     pub(crate) fn run(&mut self) -> Result<(), CliError> {
-        let total = self.scenarios().map(|scenario| self.total_runs(scenario)).sum();
+        let runs = self.scenarios().map(|scenario| self.total_runs(scenario));
+        let total = runs.fold(0, u64::saturating_add);
         let completed = self.completed_runs();
         announce(completed, total, &self.core);
         eprintln!("Progress: {}", relative_path(self.progress.directory()));
