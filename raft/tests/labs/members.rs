@@ -95,6 +95,8 @@ impl Cluster {
         let Some(raft) = self.raft(server) else { return Ok(Err(ChangeError::Busy)) };
         let before = raft.members();
         let number = self.count_request();
+
+        // Wait for the answer or the timeout. If both are ready, the answer counts.
         let mut answer = pin!(send(raft.clone()));
         let mut timeout = pin!(self.sleep_ms(ANSWER_TIMEOUT_MS));
         let first = poll_fn(|cx| match answer.as_mut().poll(cx) {
@@ -102,9 +104,10 @@ impl Cluster {
             Poll::Pending => timeout.as_mut().poll(cx).map(|()| None),
         });
         let first = first.await;
+
         // Callers retry after the other errors, and give up after these.
         if let Some(Err(error @ (ChangeError::Fixed | ChangeError::NoVote))) = first
-            && (error == ChangeError::Fixed || is_valid && raft.members() == before)
+            && (error == ChangeError::Fixed || (is_valid && raft.members() == before))
         {
             return Err(unmet(
                 "§6",
@@ -117,6 +120,7 @@ impl Cluster {
                 self.last_records(&[server]),
             ));
         }
+
         first.ok_or_else(|| {
             let overlap = if self.count_request() > number + 1 {
                 " Another request arrived in the meantime."
@@ -158,11 +162,7 @@ impl Cluster {
             if let Some(leader) = self.leader_among(via) {
                 match self.request_change(leader, members.clone()).await? {
                     Ok(()) => return Ok(()),
-                    Err(ChangeError::Busy)
-                        if self
-                            .state(leader)
-                            .is_some_and(|state| state.commit_index == state.last_index) =>
-                    {
+                    Err(ChangeError::Busy) if self.has_committed_its_log(leader) => {
                         last_error = format!(
                             "{leader} answered `Busy`, although it had answered all earlier \
                              requests, and committed its whole log"
@@ -182,13 +182,33 @@ impl Cluster {
             }
             self.sleep_ms(RETRY_INTERVAL_MS).await;
         }
+        Err(self.incomplete_change(via, &members, &last_error))
+    }
+
+    fn has_committed_its_log(&self, server: Server) -> bool {
+        self.state(server).is_some_and(|state| state.commit_index == state.last_index)
+    }
+
+    /// Creates the failure for a change that has run out of time.
+    fn incomplete_change(
+        &self,
+        via: &[Server],
+        members: &Membership,
+        last_error: &str,
+    ) -> Expectation {
         let voters: Vec<Server> = members.voters().iter().copied().collect();
-        let leader = self.leader_among(via);
-        let end = |server| self.state(server).map(|state| state.last_index);
-        let mut lagging = voters.iter().filter(|server| end(**server) < leader.and_then(end));
-        let last_sent = lagging
-            .find_map(|server| self.describe_last_call(leader?, *server))
-            .map_or_else(String::new, |text| format!(" {text}"));
+
+        // Say what the leader last sent to a voter whose log is shorter than its own.
+        let last_index = |server| self.state(server).map(|state| state.last_index);
+        let mut last_sent = String::new();
+        if let Some(leader) = self.leader_among(via) {
+            let mut lagging =
+                voters.iter().filter(|voter| last_index(**voter) < last_index(leader));
+            if let Some(call) = lagging.find_map(|voter| self.describe_last_call(leader, *voter)) {
+                last_sent = format!(" {call}");
+            }
+        }
+
         let failure = unmet(
             "§6",
             format!(
@@ -201,7 +221,7 @@ impl Cluster {
              should have completed.",
             self.last_records(via),
         );
-        Err(self.explain_election(via, failure))
+        self.explain_election(via, failure)
     }
 
     /// Returns whether a new member has become the leader and completed the change, which can
@@ -211,10 +231,12 @@ impl Cluster {
         let new_voters: Vec<Server> = members.voters().iter().copied().collect();
         let has_members =
             |leader: &Server| self.raft(*leader).is_some_and(|raft| raft.members() == *members);
-        let leader = self.leader_among(&new_voters).filter(has_members);
-        leader
-            .and_then(|leader| self.state(leader))
-            .is_some_and(|state| state.commit_index >= *seen.get_or_insert(state.last_index))
+        let Some(leader) = self.leader_among(&new_voters).filter(has_members) else { return false };
+        let Some(state) = self.state(leader) else { return false };
+
+        // The configuration's entry is at or before that index.
+        let index = *seen.get_or_insert(state.last_index);
+        state.commit_index >= index
     }
 
     /// Waits until there is a leader whose configuration is not joint, without requesting anything.
@@ -227,6 +249,7 @@ impl Cluster {
             }
             self.sleep_ms(10).await;
         }
+
         let leader = self.leader_among(&servers);
         let actual = leader.map_or("there was no leader".to_owned(), |leader| {
             format!("the configuration of {leader}, the new leader, was still joint")
@@ -254,6 +277,7 @@ impl Cluster {
             }
             self.sleep_ms(10).await;
         }
+
         let lagging: Vec<Server> =
             servers.iter().copied().filter(|server| !has_members(server)).collect();
         let voters: Vec<Server> = members.voters().iter().copied().collect();

@@ -121,43 +121,49 @@ impl Leaders {
     /// Notes that a server acts as the leader of a term.
     fn lead(&mut self, server: Server, term: Term, at: Moment, record: &Record) {
         // In the step in which a leader steps down, it may still commit or send entries.
-        if record.state.is_none()
-            && !matches!(record.event, Event::CoordElected { .. })
-            && !self.current.contains_key(&server)
-            && self.all.iter().any(|it| it.server == server && it.term == term)
-        {
+        let is_election = matches!(record.event, Event::CoordElected { .. });
+        let shows_role = is_election || record.state.is_some();
+        if !shows_role && self.has_stopped_leading(server, term) {
             return;
         }
 
-        let group = self.group(server);
-        let latest = self.current.get(&server).map(|index| &mut self.all[*index]);
-        match latest {
-            Some(leadership) if leadership.term == term => {
-                if matches!(record.event, Event::CoordElected { .. }) {
-                    leadership.from = at;
-                }
-                leadership.end = None;
+        // Continue the server's leadership of this term, or begin one.
+        if let Some(&index) = self.current.get(&server)
+            && self.all[index].term == term
+        {
+            if is_election {
+                self.all[index].from = at;
             }
-            earlier => {
-                if let Some(earlier) = earlier {
-                    earlier.end.get_or_insert(End { at, sign: Sign::Behaviour });
-                }
-                self.current.insert(server, self.all.len());
-                self.all.push(Leadership {
-                    server,
-                    group,
-                    term,
-                    first_sign: at.position,
-                    from: at,
-                    end: None,
-                });
-            }
+            self.all[index].end = None;
+        } else {
+            self.begin(server, term, at);
         }
 
         // The kit records every end, so there a leader without one still considers itself leader.
-        if self.is_from_kit && record.state.is_some() {
-            return;
+        let is_every_end_recorded = self.is_from_kit && record.state.is_some();
+        if !is_every_end_recorded {
+            self.end_predecessors(self.group(server), term, at);
         }
+    }
+
+    /// Whether a server has led this term, and certainly leads no more.
+    fn has_stopped_leading(&self, server: Server, term: Term) -> bool {
+        !self.current.contains_key(&server)
+            && self.all.iter().any(|past| past.server == server && past.term == term)
+    }
+
+    /// Begins a leadership, which ends the server's previous one.
+    fn begin(&mut self, server: Server, term: Term, at: Moment) {
+        if let Some(previous) = self.current.insert(server, self.all.len()) {
+            self.all[previous].end.get_or_insert(End { at, sign: Sign::Behaviour });
+        }
+        let group = self.group(server);
+        let first_sign = at.position;
+        self.all.push(Leadership { server, group, term, first_sign, from: at, end: None });
+    }
+
+    /// Ends a group's leaderships of earlier terms, unless they already have an end.
+    fn end_predecessors(&mut self, group: Option<GroupId>, term: Term, at: Moment) {
         for index in self.current.values() {
             let other = &mut self.all[*index];
             if other.group == group && other.term < term {
@@ -166,6 +172,7 @@ impl Leaders {
         }
     }
 
+    /// Handles a record in which a server does not act as a leader.
     fn look_for_end(&mut self, server: Server, at: Moment, record: &Record) {
         let Some(&index) = self.current.get(&server) else { return };
         let leadership = &mut self.all[index];
