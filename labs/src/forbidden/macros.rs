@@ -65,7 +65,10 @@ fn splits_arguments(tokens: &TokenStream) -> bool {
 
 /// Returns whether a pattern continues with `,`, `;` or `=>`, once its brackets have closed.
 fn ends_argument(mut rest: &[&str]) -> bool {
-    while let [")", "," | ";", "*" | "+", after @ ..] | [")" | "*" | "+" | "?", after @ ..] = rest {
+    while let [")", "," | ";", "*" | "+", after @ ..]
+    | [")", "=", ">", "*" | "+", after @ ..]
+    | [")" | "*" | "+" | "?", after @ ..] = rest
+    {
         rest = after;
     }
     matches!(rest, ["," | ";", ..] | ["=", ">", ..])

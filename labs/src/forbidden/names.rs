@@ -29,6 +29,8 @@ pub(super) struct Names {
     aliases: BTreeMap<String, Vec<String>>,
     /// The names that the file defines itself.
     pub(super) defined_names: BTreeSet<String>,
+    /// The variables and parameters that are closures.
+    closures: BTreeSet<String>,
     /// Whether the file names `Path` or `PathBuf`, whose methods can access files.
     mentions_paths: bool,
 }
@@ -48,6 +50,7 @@ impl Names {
             imports: Vec::new(),
             aliases: BTreeMap::new(),
             defined_names: BTreeSet::new(),
+            closures: BTreeSet::new(),
             mentions_paths: false,
         };
         names.gather(tokens);
@@ -66,6 +69,11 @@ impl Names {
     fn is_std_path(&self, path: &[String]) -> bool {
         if !path.iter().any(|segment| segment.starts_with("Path")) {
             return false;
+        }
+
+        // The import may be in another file, as with `use super::*`.
+        if starts_with(path, "PathBuf") || starts_with(path, "Path::new") {
+            return !self.defined_names.contains(&path[0]);
         }
         self.resolve_all(path).iter().any(|target| {
             starts_with(target, "std::path::Path") || starts_with(target, "std::path::PathBuf")
@@ -105,6 +113,9 @@ impl Names {
                 // The macro's name follows the `!`.
                 TokenTree::Ident(word) if word == "macro_rules" => {
                     self.define(tokens.get(index + 2))
+                }
+                TokenTree::Ident(word) if declares_closure(&tokens[index + 1..]) => {
+                    self.closures.insert(unraw(word));
                 }
                 _ => {}
             }
@@ -249,7 +260,8 @@ impl Names {
             next.first(),
             Some(TokenTree::Group(group)) if group.delimiter() == Delimiter::Parenthesis
         );
-        if path.len() == 1 && !is_macro && !is_called {
+        let is_variable = !is_called || self.closures.contains(&path[0]);
+        if path.len() == 1 && !is_macro && is_variable {
             return;
         }
 
@@ -295,6 +307,18 @@ fn module_path(file: &str) -> Vec<String> {
         module.pop();
     }
     module
+}
+
+/// Returns whether the tokens after a name are like `= |…|` or `: impl Fn(…)`.
+fn declares_closure(rest: &[TokenTree]) -> bool {
+    const MODIFIERS: &[&str] = &["async", "move", "&", "mut", "impl", "dyn"];
+    let words = rest.iter().take_while(|token| !matches!(token, TokenTree::Group(_)));
+    let mut words =
+        words.map(ToString::to_string).filter(|word| !MODIFIERS.contains(&word.as_str()));
+    matches!(
+        (words.next().as_deref(), words.next().as_deref()),
+        (Some("="), Some("|")) | (Some(":"), Some("Fn" | "FnMut" | "FnOnce"))
+    )
 }
 
 fn is_method_call(tokens: &[TokenTree], index: usize) -> bool {

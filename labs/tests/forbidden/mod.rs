@@ -101,6 +101,8 @@ fn a_macro_joins_only_the_names_that_it_can_capture() {
         ("$a:ident.$b:ident", "$a::$b::read(0)", "std.fs"),
         ("$b:ident, $a:ident $rest:expr", "$a::$b::read(0)", "fs, std::cmp"),
         ("$b:ident, $($a:ident),* $rest:expr", "$($a::$b::read(0))*", "fs, std::cmp"),
+        ("$b:ident, $($a:ident)=>* ::cmp", "$($a::$b::read(0))*", "fs, std::cmp"),
+        ("$b:ident, $($a:ident)=>+ .x", "$($a::$b::read(0))+", "fs, std.x"),
         ("$b:ident, $($a:ident)::*", "$($a::$b::read(0);)*", "fs, std::std"),
         ("$b:ident, $a:tt $($rest:tt)*", "$a::$b::read(0)", "fs, std::cmp"),
         ("$b:ident, $($a:tt)*", "first!($($a::$b::read(0)),*)", "fs, std::cmp"),
@@ -126,9 +128,14 @@ fn a_static_is_forbidden_only_if_it_can_change() {
 }
 
 #[test]
-fn a_closure_may_have_the_name_of_a_module() {
+fn a_closure_may_have_the_name_of_a_forbidden_item() {
     assert_accepted("use std::*; fn f() { let process = |x| x; process(1); }");
     assert_accepted("use tokio::*; fn f(signal: impl Fn()) { signal(); }");
+    assert_accepted("use labrpc::*; fn f() { let mut emit = move |x| x; emit(1); }");
+    assert_accepted("use labrpc::*; fn f(emit: &mut impl FnMut(u8)) { emit(1); }");
+    assert_forbidden("use std::io::*; fn f() { let stdout = stdout(); }", "std::io::stdout");
+    assert_forbidden("fn f() { let emit = |x| labrpc::emit(x); }", "labrpc::emit");
+    assert_forbidden("fn f() { let env = || env!(\"A\"); }", "env!");
     assert_forbidden("use labrpc::*; fn f() { emit(record); }", "labrpc::emit");
     assert_forbidden("use std::*; fn f() { process::exit(0); }", "std::process");
 }
@@ -148,6 +155,9 @@ fn methods_of_paths_that_access_files_are_found() {
         ("enum Kind { Path } fn f(snapshot: Snapshot) { snapshot.metadata(); }", 0),
         ("fn f(key: Key, path: Path) { key.exists(); } enum Path { Fast }", 0),
         ("use std::path::*; fn f(p: &Path) { p.exists(); }", 1),
+        ("use super::*; fn f(p: PathBuf) { p.exists(); }", 1),
+        ("use std::*; use path::*; fn f() { Path::new(name).read_dir(); }", 1),
+        ("use super::*; fn f(key: Key) { key.exists(Path::Fast); }", 0),
         ("use std::{cmp, path as p}; fn f(file: p::PathBuf) { file.exists(); }", 1),
     ] {
         assert_eq!(findings(text).len(), expected_count, "{text}");
