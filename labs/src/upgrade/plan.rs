@@ -253,8 +253,9 @@ impl<'a> Upgrade<'a> {
             let is_kept_work = path != LOCK_FILE
                 && self.local.is_edited(path)
                 && self.decide(path) == Decision::Keep;
-            let may_bring_work =
-                self.student_files.contains(path) && self.new.files.contains_key(path);
+            let is_for_students = self.student_files.contains(path)
+                || self.new.list.later.iter().flat_map(|part| &part.files).any(|file| file == path);
+            let may_bring_work = is_for_students && self.new.files.contains_key(path);
 
             if (is_kept_work || may_bring_work)
                 && let Some(hash) = stated.get(path)

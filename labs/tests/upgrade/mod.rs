@@ -340,6 +340,14 @@ pub(crate) fn work_on_a_later_part_is_kept() {
         // An unedited stub still follows the kit.
         assert_eq!(changes(&plan(&old, &new, &[]).expect("no solution was requested")).len(), 1);
     }
+
+    // Work that arrives from the student's own repository is not recorded as a stub.
+    let mut without_stub = old.clone();
+    without_stub.files.remove("b.rs");
+    for tree in [old, without_stub] {
+        let upgrade_plan = plan(&tree, &local, &[]).expect("no solution was requested");
+        assert_eq!(Vec::from_iter(upgrade_plan.changes.keys()), ["b.rs"]);
+    }
 }
 
 pub(crate) fn parts_that_an_older_starter_lacks_are_named() {
