@@ -53,6 +53,17 @@ fn stats_are_printed_as_text() {
     assert!(out.contains(families), "{out}");
 }
 
+#[test]
+fn gaps_are_unknown_without_the_records_of_a_leader() {
+    // In the second run, s2 also leads a term itself.
+    for mut script in [Script::committed(&[(1, 1, 0)]), run()] {
+        script.records.retain(|record| record.server() == Some(s(2)));
+        let cli = Cli::new();
+        let out = cli.run(&["stats", &cli.file("s2.jsonl", script.text())]).out;
+        assert!(out.contains("no leader  unknown") && out.contains("no commit  unknown"), "{out}");
+    }
+}
+
 /// Traces with clients have additional rows.
 #[test]
 fn stats_include_clients() {

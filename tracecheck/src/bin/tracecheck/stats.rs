@@ -7,10 +7,11 @@ use crate::input;
 use crate::output::{Output, print_error};
 use raftlab_table::{Column, LEFT, RIGHT};
 use serde_json::json;
+use std::collections::BTreeSet;
 use tracecheck::Stopwatch;
 use tracecheck::outages::Outages;
 use tracecheck::read::TRACING_KIT;
-use tracecheck::schema::{Action, Node, Trace};
+use tracecheck::schema::{Action, Node, Server, Trace};
 use tracecheck::stats::{Gap, Operations, Reign, Stats};
 
 #[derive(clap::Args)]
@@ -39,12 +40,19 @@ const FAMILIES: [Trace; 7] = [
     Trace::Utrace,
 ];
 
+/// What was read of a run.
+struct Collected {
+    stats: Stats,
+    /// A server that others followed, but whose records are missing.
+    missing_leader: Option<Server>,
+}
+
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
     let files_per_run = if args.merge { args.files.len() } else { 1 };
     for paths in args.files.chunks(files_per_run) {
         let name = &input::name_of_run(paths);
-        let (stats, input_error) = collect_stats(paths);
+        let (collected, input_error) = collect_stats(paths);
         let mut problem = None;
         if let Some((message, error_status)) = input_error {
             status = status.worst(error_status);
@@ -54,13 +62,13 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
             problem = Some(message);
         }
 
-        match (args.format, stats) {
-            (Format::Json, stats) => {
-                let stats = stats.as_ref().map(as_json);
+        match (args.format, collected) {
+            (Format::Json, collected) => {
+                let stats = collected.map(|collected| as_json(&collected.stats));
                 let value = json!({ "file": name, "problem": problem, "stats": stats });
                 out.line(&value.to_string())?;
             }
-            (Format::Human, Some(stats)) => print_table(name, &stats, out)?,
+            (Format::Human, Some(collected)) => print_table(name, &collected, out)?,
             (Format::Human, None) => {}
         }
         out.flush()?;
@@ -70,7 +78,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
 
 /// Collects statistics from as much of a run as can be read. Also returns the error if reading
 /// stopped early.
-fn collect_stats(paths: &[String]) -> (Option<Stats>, Option<InputError>) {
+fn collect_stats(paths: &[String]) -> (Option<Collected>, Option<InputError>) {
     let (header, mut files) = match Files::of_run(paths) {
         Ok(opened) => opened,
         Err(input_error) => return (None, Some(input_error)),
@@ -78,11 +86,13 @@ fn collect_stats(paths: &[String]) -> (Option<Stats>, Option<InputError>) {
     let mut stats = Stats::new(header);
     let mut stopwatch = Stopwatch::default();
     let mut outages = Outages::default();
+    let mut followed = BTreeSet::new();
     let mut input_error = None;
     for next in files.in_causal_order() {
         match next {
             Ok(record) => {
                 outages.observe(&record);
+                followed.extend(record.state.and_then(|state| state.leader_id));
                 stats.observe(&stopwatch.convert(record));
             }
             Err(error) => input_error = Some(error),
@@ -97,7 +107,9 @@ fn collect_stats(paths: &[String]) -> (Option<Stats>, Option<InputError>) {
     for note in &files.notes {
         print_error(note);
     }
-    (Some(stats), input_error)
+    let missing_leader =
+        followed.into_iter().find(|leader| !stats.nodes.contains_key(&Node::Server(*leader)));
+    (Some(Collected { stats, missing_leader }), input_error)
 }
 
 fn format_seconds(ns: u64) -> String {
@@ -113,9 +125,10 @@ fn format_gap((from, to): Gap) -> String {
     )
 }
 
-fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
+fn print_table(name: &str, collected: &Collected, out: &mut Output) -> anyhow::Result<()> {
+    let stats = &collected.stats;
     print_heading(name, stats, out)?;
-    print_overview(stats, out)?;
+    print_overview(collected, out)?;
     print_clients(stats, out)?;
     print_leaders(stats, out)?;
     print_messages(stats, out)?;
@@ -139,7 +152,12 @@ fn print_heading(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<
     out.line("")
 }
 
-fn print_overview(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
+fn print_overview(collected: &Collected, out: &mut Output) -> anyhow::Result<()> {
+    let Collected { stats, missing_leader } = collected;
+    let describe_gap = |gap| match missing_leader {
+        Some(leader) => format!("unknown without the trace of {leader}; add it with --merge"),
+        None => format!("longest for {}", format_gap(gap)),
+    };
     let wins = stats.wins();
     let taken = stats.count_of(Action::SnapshotTaken);
     let installed = stats.count_of(Action::SnapshotInstalled);
@@ -155,8 +173,8 @@ fn print_overview(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
         ("applied", applied.collect::<Vec<_>>().join(", ")),
         ("snapshots", format!("{taken} taken, {installed} installed")),
         ("crashes", stats.crashes().to_string()),
-        ("no leader", format!("longest for {}", format_gap(stats.leaderless()))),
-        ("no commit", format!("longest for {}", format_gap(stats.longest_commit_gap()))),
+        ("no leader", describe_gap(stats.leaderless())),
+        ("no commit", describe_gap(stats.longest_commit_gap())),
     ];
     for (label, text) in rows {
         let text = if text.is_empty() { "nothing" } else { &text };
