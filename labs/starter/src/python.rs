@@ -81,7 +81,9 @@ fn region_at(source: &str, start: usize) -> Option<Region<'_>> {
     let (function, rest) = rest.strip_prefix("    def ")?.split_once('(')?;
     let (signature, rest) = rest.split_once(":\n")?;
     let (docstring, rest) = rest.strip_prefix("        \"\"\"")?.split_once("\"\"\"\n")?;
-    if [signature, docstring].iter().any(|text| text.contains("# region ")) {
+    // A delimiter that this method lacks may have been found in a later one.
+    let is_in_next_method = |text: &str| text.contains("# region ") || text.contains("\n    def ");
+    if [function, signature, docstring].into_iter().any(is_in_next_method) {
         return None;
     }
 

@@ -106,6 +106,11 @@ fn a_misplaced_marker_is_an_error() {
     for source in [
         "class Raft:\n    # region lab2a: task\n    x = 1\n",
         "class Raft:\n    # region lab2a: task\n    def f(self):\n        return 1\n",
+        // The next method must not get the stub instead.
+        "class Raft:\n    # region lab2a: task\n    def f:\n        return 1\n    \
+         # region lab2a: task\n    def g(self):\n        \"\"\"Do.\"\"\"\n        return 2\n",
+        "class Raft:\n    # region lab2a: task\n    def f(self):  # note\n        return 1\n    \
+         def provided(self):\n        \"\"\"Do.\"\"\"\n        return 2\n",
     ] {
         let error = python::regions(source).expect_err("it is invalid").to_string();
         assert!(error.contains("raft.py:2:"), "{error}");
