@@ -209,11 +209,11 @@ impl<'a> Sources<'a> {
         for (path, source) in &self.by_path {
             // Parsing is slow, so files that do not mention the item are skipped.
             let (text, items) = match edited.get(*path) {
-                Some(text) => (text.as_str(), &items(path, text)?),
+                Some(text) if text.contains(name) => (text.as_str(), &items(path, text)?),
                 None if source.names.contains(name) && source.text.contains(owner) => {
                     (source.text, source.items(path)?)
                 }
-                None => continue,
+                _ => continue,
             };
             for (_, range) in items.iter().filter(|(name, _)| name == item) {
                 definitions.push(Definition { path, text, range: range.clone() });

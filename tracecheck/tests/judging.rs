@@ -143,7 +143,7 @@ fn arbitrary_input_does_not_panic() {
     ];
     for case in all() {
         let text = case.script.text();
-        for _ in 0..60 {
+        for _ in 0..60 / testkit::sweep_step() {
             let mut corrupted: Vec<char> = text.chars().collect();
             for _ in 0..=random(3) {
                 let at = random(corrupted.len());

@@ -23,13 +23,25 @@ fn json_lines(lines: impl IntoIterator<Item = Line>) -> String {
     lines.into_iter().map(|line| line.to_json() + "\n").collect()
 }
 
+/// Returns the course with only the mutants and variants that a text names, because checking all
+/// of their edits takes seconds.
+fn course_with_changes_in(text: &str) -> Course {
+    let mut course = Course::discover().expect("a course");
+    course.files.retain(|path, _| {
+        let name = path.strip_prefix("grading/mutants/").or(path.strip_prefix("grading/variants/"));
+        name.is_none_or(|name| text.contains(name.trim_end_matches(".toml")))
+    });
+    course
+}
+
 /// Returns the results after adding these lines.
 fn with_lines(
     mut results: ResultsByPackage,
     lines: impl IntoIterator<Item = Line>,
 ) -> ResultsByPackage {
-    let (_folder, file) = temp_file(&json_lines(lines));
-    import::lines(&Course::discover().expect("a course"), &file, &mut results)
+    let text = json_lines(lines);
+    let (_folder, file) = temp_file(&text);
+    import::lines(&course_with_changes_in(&text), &file, &mut results)
         .unwrap_or_else(|error| panic!("{error}"));
     results
 }
@@ -212,7 +224,7 @@ fn soak_results_are_added() {
 
 #[test]
 fn unrelated_files_are_rejected() {
-    let course = Course::discover().expect("a course");
+    let course = course_with_changes_in("01-votes-twice small-chunks");
     let unknown_mutant = line("77-gone", MutantVerdict::Survived, vec![]);
     let partial_header =
         Header { command: "cargo kit variants --scenario lab2a".to_owned(), ..header() };

@@ -3,7 +3,7 @@
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles, project_of_file};
 use mutants::sharing::parse_manifest;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use toml_edit::{Array, DocumentMut, Item, Table, TableLike};
 
 const MANIFEST: &str = "Cargo.toml";
@@ -120,12 +120,13 @@ fn unused_crates(kit: &Files, dependencies: BTreeSet<String>) -> anyhow::Result<
 
     // Start with all third-party crates, and remove those that can be reached from a dependency.
     let packages = lock.get("package").and_then(Item::as_array_of_tables).into_iter().flatten();
-    let mut unused: Vec<&Table> =
-        packages.filter(|package| package.contains_key("source")).collect();
-    let name_of = |package: &Table| package["name"].as_str().unwrap_or_default().to_owned();
+    let mut unused: BTreeMap<&str, Vec<&Table>> = BTreeMap::new();
+    for package in packages.filter(|package| package.contains_key("source")) {
+        unused.entry(package["name"].as_str().unwrap_or_default()).or_default().push(package);
+    }
     let mut needed: Vec<String> = dependencies.into_iter().collect();
     while let Some(next) = needed.pop() {
-        for package in unused.extract_if(.., |package| name_of(package) == next) {
+        for package in unused.remove(next.as_str()).unwrap_or_default() {
             let entries =
                 package.get("dependencies").and_then(Item::as_array).into_iter().flatten();
             // An entry is a name, followed by a version if there are several.
@@ -135,7 +136,7 @@ fn unused_crates(kit: &Files, dependencies: BTreeSet<String>) -> anyhow::Result<
             }
         }
     }
-    Ok(unused.into_iter().map(name_of).collect())
+    Ok(unused.into_keys().map(str::to_owned).collect())
 }
 
 /// Removes the profile settings for these packages, because cargo would warn about them on every

@@ -11,6 +11,7 @@ use crate::insert_below_docs;
 use anyhow::Context;
 use labs::files::Files;
 use labs::student_files::{self, Part, project_of_file};
+use std::collections::HashSet;
 use toml_edit::{ArrayOfTables, DocumentMut, Item, Table};
 
 /// Inserted at the root of a test program that lacks some of its scenarios.
@@ -66,8 +67,9 @@ pub(crate) fn withhold_tests(
 
 /// Replaces the test module `lab` with one that has no scenarios, followed by `extra_code`.
 fn empty_test_module(files: &mut Files, lab: &str, extra_code: &str) {
+    let declaration = format!("mod {lab};");
     files.retain(|path, _| !path.contains(&format!("/tests/labs/{lab}/")));
-    for (path, bytes) in files.iter_mut().filter(|(path, _)| path.ends_with(".rs")) {
+    for (path, bytes) in files.iter_mut().filter(|(path, _)| is_test_source(path)) {
         if path.contains("/tests/labs/") && path.ends_with(&format!("/{lab}.rs")) {
             *bytes = (module_without_scenarios(lab) + extra_code).into_bytes();
             continue;
@@ -76,13 +78,17 @@ fn empty_test_module(files: &mut Files, lab: &str, extra_code: &str) {
         // In the file that declares the module, remove the part's other tests, and allow the code
         // that is now unused.
         let text = String::from_utf8_lossy(bytes);
-        if text.lines().any(|line| line == format!("mod {lab};")) {
+        if text.lines().any(|line| line == declaration) {
             let text =
                 text.replace(&format!("{lab}::with_process_tests(Vec::new())"), "Vec::new()");
             let text = text.replace(&format!("        dimensions::{},\n", lab.to_uppercase()), "");
             *bytes = allow_unused(&text).into_bytes();
         }
     }
+}
+
+fn is_test_source(path: &str) -> bool {
+    path.ends_with(".rs") && path.contains("/tests/")
 }
 
 /// Removes the tests that start the production store's servers.
@@ -116,11 +122,12 @@ fn module_without_scenarios(lab: &str) -> String {
 fn remove_unused_scripts(files: &mut Files) {
     let sources = files.iter().filter(|(path, _)| path.ends_with(".rs"));
     let sources: String = sources.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
+    let quoted: HashSet<&str> = sources.split('"').collect();
     files.retain(|path, _| {
         let script = path
             .rsplit_once("/tests/labs/scripts/")
             .and_then(|(_, file)| file.strip_suffix(".script"));
-        script.is_none_or(|name| sources.contains(&format!("\"{name}\"")))
+        script.is_none_or(|name| quoted.contains(name))
     });
 }
 

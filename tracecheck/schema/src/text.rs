@@ -116,9 +116,8 @@ impl<R: BufRead> Text<R> {
 
         // Detect classic Mac OS line endings, which some programs still use. Ignore a `\r` at the
         // very end of the prefix, because a `\n` may follow it.
-        let bytes: Vec<u8> = prefix.iter().copied().filter(|byte| *byte != 0).collect();
-        let has_cr_endings =
-            !bytes.contains(&b'\n') && bytes.iter().rev().skip(1).any(|byte| *byte == b'\r');
+        let mut earlier_bytes = prefix.iter().rev().filter(|byte| **byte != 0).skip(1);
+        let has_cr_endings = !prefix.contains(&b'\n') && earlier_bytes.any(|byte| *byte == b'\r');
 
         let input = Cursor::new(prefix).chain(input);
         if encoding == Encoding::Utf8 && !has_cr_endings {

@@ -36,6 +36,12 @@ macro_rules! tests {
     };
 }
 
+/// Returns the step between the seeds of a long sweep. `cargo test` tries every fifth one, and
+/// `.ci/run` sets `RAFTLAB_SWEEPS=full` to try all.
+pub fn sweep_step() -> usize {
+    if std::env::var_os("RAFTLAB_SWEEPS").is_some_and(|value| value == "full") { 1 } else { 5 }
+}
+
 /// A missing prerequisite. It unwinds the test like a panic.
 struct Missing(String);
 

@@ -16,6 +16,7 @@ use grader::people::Rubric;
 use jiff::Timestamp;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use testkit::sweep_step;
 
 const PARTS: [&str; 3] = ["lab2a", "lab2b", "lab3a"];
 const LABS: [usize; 3] = [2, 2, 3];
@@ -266,7 +267,7 @@ fn grade(case: &Case) -> Vec<Row> {
 #[test]
 fn the_grader_agrees_with_the_model() {
     let [mut capped, mut earlier, mut forfeited] = [0; 3];
-    for seed in 0..3_000 {
+    for seed in (0..3_000).step_by(sweep_step()) {
         let case = Case::random(&mut seeded_rng(seed));
         for (row, student) in grade(&case).iter().zip(&case.team) {
             let [total, best] = [row.points("").points, case.best_total(*student)];
@@ -288,6 +289,8 @@ fn the_grader_agrees_with_the_model() {
             forfeited += row.forfeited.len();
         }
     }
+    let [capped, earlier, forfeited] =
+        [capped, earlier, forfeited].map(|count| count * sweep_step());
     assert!(capped > 500 && earlier > 500 && forfeited > 50, "{capped} {earlier} {forfeited}");
 }
 
@@ -319,7 +322,7 @@ fn a_version_without_points_can_take_the_cap() {
 #[test]
 fn an_added_commit_or_an_extension_never_lowers_a_total() {
     let mut gains = 0;
-    for seed in 0..500 {
+    for seed in (0..500).step_by(sweep_step()) {
         let mut random = seeded_rng(seed);
         let mut case = Case::random(&mut random);
         case.team[0].extensions = [0; 3];
@@ -339,5 +342,5 @@ fn an_added_commit_or_an_extension_never_lowers_a_total() {
             }
         }
     }
-    assert!(gains > 100, "only {gains} changes had an effect");
+    assert!(gains > 100 / sweep_step(), "only {gains} changes had an effect");
 }

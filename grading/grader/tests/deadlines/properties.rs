@@ -12,6 +12,7 @@ use grader::grades::record::format_points;
 use grader::people::Rubric;
 use jiff::SignedDuration;
 use serde_json::Value;
+use testkit::sweep_step;
 
 const CLASS_CSV: &str = "id\nana\n";
 
@@ -52,7 +53,7 @@ fn total(graded: &GradedRun) -> f64 {
 #[test]
 fn an_extension_never_lowers_a_grade() {
     let mut gains = 0;
-    for seed in 0..300 {
+    for seed in (0..300).step_by(sweep_step()) {
         let mut random = seeded_rng(seed);
         let rubric = random_rubric(&mut random);
         let commits = random_history(&mut random);
@@ -68,7 +69,7 @@ fn an_extension_never_lowers_a_grade() {
         );
         gains += usize::from(extended > baseline);
     }
-    assert!(gains > 50, "only {gains} extensions had an effect");
+    assert!(gains > 50 / sweep_step(), "only {gains} extensions had an effect");
 }
 
 /// The last version before a deadline replaces those before it, as a resubmission does. So no
@@ -76,7 +77,7 @@ fn an_extension_never_lowers_a_grade() {
 #[test]
 fn submitting_earlier_never_lowers_a_grade() {
     let mut gains = 0;
-    for seed in 0..300 {
+    for seed in (0..300).step_by(sweep_step()) {
         let mut random = seeded_rng(seed);
         let rubric = random_rubric(&mut random);
         let mut commits = random_history(&mut random);
@@ -97,12 +98,12 @@ fn submitting_earlier_never_lowers_a_grade() {
         );
         gains += usize::from(earlier > baseline);
     }
-    assert!(gains > 30, "only {gains} changes had an effect");
+    assert!(gains > 30 / sweep_step(), "only {gains} changes had an effect");
 }
 
 #[test]
 fn all_exports_agree() {
-    for seed in 0..200 {
+    for seed in (0..200).step_by(sweep_step()) {
         let mut random = seeded_rng(seed);
         let graded =
             grade(&random_rubric(&mut random), CLASS_CSV, &random_history(&mut random)[3..]);

@@ -17,6 +17,7 @@ use grader::intake::{Submission, TimeSource};
 use grader::people;
 use jiff::SignedDuration;
 use std::collections::BTreeMap;
+use testkit::sweep_step;
 
 const RULES: &str =
     "late = \"10% a day\"\n[deadline]\nlab2 = 2020-10-01T23:59:00\nlab3 = 2020-10-04T23:59:00\n";
@@ -174,7 +175,7 @@ impl Term {
 #[test]
 fn ordinary_events_never_lower_points() {
     let mut kept_count = 0;
-    for seed in 0..30 {
+    for seed in (0..30).step_by(sweep_step()) {
         let mut random = seeded_rng(seed);
         let mut term = match seed {
             20.. => Term::with_last_part_graded(),
@@ -206,7 +207,7 @@ fn ordinary_events_never_lower_points() {
             }
         }
     }
-    assert!(kept_count > 100, "only {kept_count} parts were kept");
+    assert!(kept_count > 100 / sweep_step(), "only {kept_count} parts were kept");
 }
 
 fn check_step(place: &str, old: &Row, new: &Row, usual: &Row, has_budget: bool) {

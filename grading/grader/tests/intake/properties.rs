@@ -4,6 +4,7 @@ use super::{CODE, ELECTION, Fixture, extract_file, ids, seeded_rng, student_file
 use grader::intake::{ExtractedFiles, extract, find};
 use labs::student_files::{OWN_CORE, PYTHON_CORE};
 use std::collections::BTreeSet;
+use testkit::sweep_step;
 
 type Entries = Vec<(String, Vec<u8>)>;
 
@@ -31,7 +32,7 @@ fn place(file: &str, folders: &[&str], rng: &mut impl FnMut(usize) -> usize) -> 
 #[test]
 fn another_lab_file_never_changes_which_files_are_graded() {
     let list = student_file_list();
-    for seed in 0..200 {
+    for seed in (0..200).step_by(sweep_step()) {
         let mut rng = seeded_rng(seed);
         let mut unused = Vec::from_iter(list.files());
         // Two lab files have this name, so one could be taken for a version of the other.
@@ -53,7 +54,7 @@ fn another_lab_file_never_changes_which_files_are_graded() {
 fn an_added_file_replaces_another_only_if_staff_are_told() {
     let files =
         [ELECTION, "raft/src/core/snapshot.rs", "kvserver/src/machine.rs", OWN_CORE, "raft.py"];
-    for seed in 0..300 {
+    for seed in (0..300).step_by(sweep_step()) {
         let mut rng = seeded_rng(seed);
         let mut entries = Entries::new();
         let mut before = ExtractedFiles::default();
@@ -90,7 +91,7 @@ fn an_added_entry_never_hides_a_student() {
         "NAME@example.org_1_handin",
     ];
     let clutter = ["notes.txt", "core", "Cargo.toml", "check.rs", "__MACOSX/x/._y", "src/main.rs"];
-    for seed in 0..200 {
+    for seed in (0..200).step_by(sweep_step()) {
         let mut rng = seeded_rng(seed);
         let scheme = schemes[rng(schemes.len())];
         let wrapper = ["", "export/"][rng(2)];
