@@ -59,7 +59,7 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     let results = package_results(&all_results, package)?;
 
     // Only one section was requested, but the whole page must match the stored results.
-    if has_new_results {
+    if has_new_results || arguments.generated.is_some() {
         let _ = write(&render(&all_results, &generated, &course.files), &default_path)?;
     }
     match &arguments.out {
@@ -124,8 +124,8 @@ A model that had not read the tests took 15 bugs from other implementations' pub
 | caught | 3 of 3 | 2 of 2 | 1 of 3 | 3 of 3 | 2 of 2 | 2 of 2 |
 
 The samples are small, and the model was asked for the kinds that the tests were written for, so expect more misses among other kinds.
-**Older** tests caught 8 of 17 bugs of these kinds in their own lab, and 19 of 20 bugs of any kind. Known gaps: thresholds above 1 MiB, leaks
-of less than a byte per request, growth in a controller, and counters that a core starts at 0 and that overflow after thousands of steps.
+Known gaps: thresholds above 1 MiB, leaks of less than a byte per request, growth in a controller, and counters that a core starts at 0
+and that overflow after thousands of steps.
 
 For lab 0, a model that had read only the handouts and the solutions planted 60 bugs (1600 to 1679, except 1634 to 1639 and 1667 to 1669).
 **Before any test was changed, 51 cost points** (with ten seeds), including 15 of the 21 from public MapReduce labs. Most misses were limits
@@ -147,9 +147,6 @@ mutations that are listed as harmless or equivalent. A figure is *older* if test
 
 const CONCLUSION: &str = "
 ## Do the reports name the cause?
-
-With **older** tests, language models that had not seen the code read the first report of each of 270 known bugs, and named the cause.
-Another model found 89 % to 91 % of the answers right (model-labelled).
 
 A model that had only the starter solved labs 1 to 3, and planted 20 typical mistakes. **Before any report was changed, the first one named
 the cause for 10**, and in part for 7 more. Today's reports, which were tuned on these mistakes, name it for 18 (model-labelled).
