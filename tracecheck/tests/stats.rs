@@ -59,7 +59,14 @@ fn gaps_are_unknown_without_the_records_of_a_leader() {
     for mut script in [Script::committed(&[(1, 1, 0)]), run()] {
         script.records.retain(|record| record.server() == Some(s(2)));
         let cli = Cli::new();
-        let out = cli.run(&["stats", &cli.file("s2.jsonl", script.text())]).out;
+        let file = cli.file("s2.jsonl", script.text());
+        let summary = cli.run(&["summary", &file]).out;
+        assert!(summary.contains("followed s1"), "{summary}");
+        for claim in ["ever elected", "time without one"] {
+            assert!(!summary.contains(claim), "{summary}");
+        }
+
+        let out = cli.run(&["stats", &file]).out;
         assert!(out.contains("no leader  unknown") && out.contains("no commit  unknown"), "{out}");
     }
 }

@@ -57,7 +57,8 @@ pub fn regions(source: &str) -> anyhow::Result<Vec<Region<'_>>> {
             regions.push(region_at(source, start).with_context(|| {
                 format!(
                     "{PYTHON_CORE}:{number}: invalid marker; expected `# region PART: TASK`, \
-                     indented by four spaces, directly above a method with a docstring"
+                     indented by four spaces, directly above a method whose docstring directly \
+                     follows its colon"
                 )
             })?);
         }

@@ -36,7 +36,8 @@ impl Inquiry<'_> {
 
     fn summarize_leaders(&self) -> Option<Answer> {
         let mut bars = self.leadership_bars();
-        if bars.is_empty() {
+        let unrecorded_leader = self.unrecorded_leader();
+        if bars.is_empty() && unrecorded_leader.is_none() {
             return None;
         }
         bars.sort_by_key(|bar| bar.from);
@@ -62,6 +63,12 @@ impl Inquiry<'_> {
                     "The longest{known} time without one was {length}, from {start}."
                 ));
             }
+        }
+        if let Some(leader) = unrecorded_leader {
+            sentences.push(format!(
+                "A server followed {leader}, whose records are missing, so the leaders are not \
+                 fully known."
+            ));
         }
         if let Some(stall) = self.missing_leader() {
             sentences.push(stall);

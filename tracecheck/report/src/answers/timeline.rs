@@ -74,6 +74,17 @@ fn bar_of_group(kind: BarKind, group: Option<GroupId>, from: usize, label: Strin
 }
 
 impl Inquiry<'_> {
+    /// Returns a server that others followed, but whose records the trace lacks. The times without
+    /// a leader are then unknown.
+    pub(super) fn unrecorded_leader(&self) -> Option<Server> {
+        if self.background.is_partial {
+            return None;
+        }
+        let recorded = self.raft_servers();
+        let mut followed = self.records.iter().filter_map(|record| record.state?.leader_id);
+        followed.find(|leader| !recorded.contains(leader) && !self.header.scripted.contains(leader))
+    }
+
     /// Returns the periods in which a server considered itself the leader, and those in which none
     /// did, by cluster and then by time.
     #[doc(hidden)]
@@ -109,6 +120,9 @@ impl Inquiry<'_> {
             bars.extend(gap);
         }
 
+        if self.unrecorded_leader().is_some() {
+            bars.retain(|bar| bar.kind != BarKind::NoLeader);
+        }
         for bar in bars.iter_mut().filter(|bar| bar.kind == BarKind::NoLeader) {
             let terms = self.terms_without_winner(bar);
             if !terms.is_empty() {
