@@ -139,7 +139,7 @@ Labs 0, 1, 3, 4 and 6 have not been measured in this way.
 ## Known bugs and correct code
 
 The planted bugs and the correct alternatives (`grading/variants`) are model-written, and the tests were tuned on them. The counts leave out
-mutations that are listed as harmless or equivalent. A figure is *older* if tests have been added since.
+mutations that are listed as harmless or equivalent. The last column says whether tests have been added since.
 
 | check | result | command | tests |
 |---|---:|---|---|
