@@ -66,6 +66,8 @@ fn gaps_are_unknown_without_the_records_of_a_leader() {
             assert!(!summary.contains(claim), "{summary}");
         }
 
+        let warning = cli.run(&["stats", "--format", "json", &file]).err;
+        assert!(warning.contains("`leaderless`"), "{warning}");
         let out = cli.run(&["stats", &file]).out;
         assert!(out.contains("no leader  unknown") && out.contains("no commit  unknown"), "{out}");
     }

@@ -29,8 +29,8 @@ pub(super) struct Names {
     aliases: BTreeMap<String, Vec<String>>,
     /// The names that the file defines itself.
     pub(super) defined_names: BTreeSet<String>,
-    /// The variables and parameters that are closures.
-    closures: BTreeSet<String>,
+    /// Those of them that are macros.
+    defined_macros: BTreeSet<String>,
     /// Whether the file names `Path` or `PathBuf`, whose methods can access files.
     mentions_paths: bool,
 }
@@ -50,7 +50,7 @@ impl Names {
             imports: Vec::new(),
             aliases: BTreeMap::new(),
             defined_names: BTreeSet::new(),
-            closures: BTreeSet::new(),
+            defined_macros: BTreeSet::new(),
             mentions_paths: false,
         };
         names.gather(tokens);
@@ -112,10 +112,10 @@ impl Names {
                 }
                 // The macro's name follows the `!`.
                 TokenTree::Ident(word) if word == "macro_rules" => {
-                    self.define(tokens.get(index + 2))
-                }
-                TokenTree::Ident(word) if declares_closure(&tokens[index + 1..]) => {
-                    self.closures.insert(unraw(word));
+                    if let Some(TokenTree::Ident(name)) = tokens.get(index + 2) {
+                        self.defined_names.insert(unraw(name));
+                        self.defined_macros.insert(unraw(name));
+                    }
                 }
                 _ => {}
             }
@@ -249,20 +249,20 @@ impl Names {
     /// Checks the path with which these tokens start.
     fn check_path_at(&self, tokens: &[TokenTree], span: Span, findings: &mut Findings) {
         let (path, length) = path_at(tokens);
-        if self.defined_names.contains(&path[0]) {
-            return;
-        }
-
-        // A single name is a variable or a type unless it is called.
         let next = &tokens[length..];
         let is_macro = is_punct(next.first(), '!') && !is_punct(next.get(1), '=');
         let is_called = matches!(
             next.first(),
             Some(TokenTree::Group(group)) if group.delimiter() == Delimiter::Parenthesis
         );
-        let is_variable = !is_called || self.closures.contains(&path[0]);
-        if path.len() == 1 && !is_macro && is_variable {
-            return;
+
+        // A single name is a variable or a type unless it is called. The file's own items excuse
+        // no longer path, because `fn std() {}` does not hide the crate.
+        if let [name] = &path[..] {
+            let own_names = if is_macro { &self.defined_macros } else { &self.defined_names };
+            if own_names.contains(name) || !(is_macro || is_called) {
+                return;
+            }
         }
 
         for target in self.resolve_all(&path) {
@@ -307,18 +307,6 @@ fn module_path(file: &str) -> Vec<String> {
         module.pop();
     }
     module
-}
-
-/// Returns whether the tokens after a name are like `= |…|` or `: impl Fn(…)`.
-fn declares_closure(rest: &[TokenTree]) -> bool {
-    const MODIFIERS: &[&str] = &["async", "move", "&", "mut", "impl", "dyn"];
-    let words = rest.iter().take_while(|token| !matches!(token, TokenTree::Group(_)));
-    let mut words =
-        words.map(ToString::to_string).filter(|word| !MODIFIERS.contains(&word.as_str()));
-    matches!(
-        (words.next().as_deref(), words.next().as_deref()),
-        (Some("="), Some("|")) | (Some(":"), Some("Fn" | "FnMut" | "FnOnce"))
-    )
 }
 
 fn is_method_call(tokens: &[TokenTree], index: usize) -> bool {

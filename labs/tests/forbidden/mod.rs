@@ -128,11 +128,20 @@ fn a_static_is_forbidden_only_if_it_can_change() {
 }
 
 #[test]
-fn a_closure_may_have_the_name_of_a_forbidden_item() {
+fn an_item_hides_no_crate_or_macro_of_the_same_name() {
+    assert_forbidden("fn std() {} fn f() { std::fs::read(0); }", "std::fs");
+    assert_forbidden("mod a { mod labrpc {} } fn f() { labrpc::emit(0); }", "labrpc::emit");
+    assert_forbidden("use std::io; fn io() {} fn f() { io::stdout(); }", "std::io::stdout");
+    assert_forbidden("fn env() {} fn f() { env!(\"A\"); }", "env!");
+    assert_accepted("macro_rules! env { () => {} } fn f() { env!(); }");
+    assert_accepted("use std::*; mod fs { pub fn read() {} } fn f() { fs::read(); }");
+}
+
+#[test]
+fn a_closure_may_have_the_name_of_a_module() {
     assert_accepted("use std::*; fn f() { let process = |x| x; process(1); }");
     assert_accepted("use tokio::*; fn f(signal: impl Fn()) { signal(); }");
-    assert_accepted("use labrpc::*; fn f() { let mut emit = move |x| x; emit(1); }");
-    assert_accepted("use labrpc::*; fn f(emit: &mut impl FnMut(u8)) { emit(1); }");
+    assert_forbidden("use labrpc::*; fn f() { let emit = |x| emit(x); }", "labrpc::emit");
     assert_forbidden("use std::io::*; fn f() { let stdout = stdout(); }", "std::io::stdout");
     assert_forbidden("fn f() { let emit = |x| labrpc::emit(x); }", "labrpc::emit");
     assert_forbidden("fn f() { let env = || env!(\"A\"); }", "env!");

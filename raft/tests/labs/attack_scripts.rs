@@ -6,7 +6,7 @@ use crate::harness::simulate_without_servers;
 use crate::setup::Setup;
 use anyhow::anyhow;
 use raft::core::UnsafeMode;
-use scenario::Run;
+use scenario::{Abort, Ending, Run, describe_abort};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -42,8 +42,13 @@ pub(crate) fn scenario_script(scenario: &str) -> Option<anyhow::Result<String>> 
     // The scenario has the same name as its mode.
     let attacked_mode = scenario.strip_prefix("lab4b_")?.split_once('_')?.1.replace('_', "-");
     let mode: UnsafeMode = format!("unsafe-{attacked_mode}").parse().ok()?;
-    let missing_script_error = |_| {
-        anyhow!("there is no script for {scenario} yet; write its function in raft/src/attacks.rs")
+    let missing_script_error = |run: Box<Run>| match run.ending {
+        Ending::Aborted(abort) if !matches!(abort, Abort::NotImplemented(_)) => {
+            anyhow!("cannot get the script for {scenario}: {}", describe_abort(abort))
+        }
+        _ => anyhow!(
+            "there is no script for {scenario} yet; write its function in raft/src/attacks.rs"
+        ),
     };
     Some(
         students_script("lab4b", mode)

@@ -33,7 +33,7 @@ pub(super) type TestResult<T = ()> = Result<T, TestError>;
 pub(super) fn error_context<E: std::fmt::Display>(
     description: &str,
 ) -> impl FnOnce(E) -> TestError + '_ {
-    move |error| TestError::NotJudged(format!("this machine cannot {description}: {error}"))
+    move |error| TestError::NotJudged(format!("cannot {description}: {error}"))
 }
 
 /// The programs that the tests start.

@@ -64,6 +64,13 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
 
         match (args.format, collected) {
             (Format::Json, collected) => {
+                // The gaps are numbers in JSON, so they cannot say that they are unknown.
+                if let Some(Collected { missing_leader: Some(leader), .. }) = &collected {
+                    print_error(&format!(
+                        "warning: `leaderless` and `commitless` may be too long without the trace \
+                         of {leader}; add it with --merge"
+                    ));
+                }
                 let stats = collected.map(|collected| as_json(&collected.stats));
                 let value = json!({ "file": name, "problem": problem, "stats": stats });
                 out.line(&value.to_string())?;
