@@ -69,7 +69,8 @@ pub fn main() -> ExitCode {
 /// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.
 pub fn scenarios() -> Vec<scenario::Scenario> {
     [
-        &lab2a::scenarios(),
+        // This sets the type even in a starter without the lines for `dimensions`.
+        lab2a::scenarios().as_slice(),
         dimensions::LAB2A,
         &lab2b::scenarios(),
         dimensions::LAB2B,
