@@ -71,8 +71,10 @@ impl Names {
             return false;
         }
 
-        // The import may be in another file, as with `use super::*`.
-        if starts_with(path, "PathBuf") || starts_with(path, "Path::new") {
+        // The import may be in another file, as with `use super::*`. But `Path` is also a common
+        // name for one's own type, so an import by name decides.
+        let is_imported = self.aliases.contains_key(&path[0]);
+        if starts_with(path, "PathBuf") || (starts_with(path, "Path::new") && !is_imported) {
             return !self.defined_names.contains(&path[0]);
         }
         self.resolve_all(path).iter().any(|target| {
@@ -222,7 +224,7 @@ impl Names {
                 );
             } else if path.len() > 1 {
                 // An import brings in both the module and the macro of that name.
-                self.check(&path, import.span, findings);
+                self.check_all(&import.path, import.span, findings);
                 self.check(&as_macro(path), import.span, findings);
             }
         }
@@ -257,7 +259,7 @@ impl Names {
         );
 
         // A single name is a variable or a type unless it is called. The file's own items excuse
-        // no longer path, because `fn std() {}` does not hide the crate.
+        // only single names, because `fn std() {}` does not hide the crate.
         if let [name] = &path[..] {
             let own_names = if is_macro { &self.defined_macros } else { &self.defined_names };
             if own_names.contains(name) || !(is_macro || is_called) {

@@ -82,6 +82,14 @@ fn imports_aliases_and_macros_are_resolved() {
 }
 
 #[test]
+fn an_import_may_start_with_a_name_from_a_glob() {
+    assert_forbidden("use std::*; use fs::File; fn f() { File::open(0); }", "std::fs::File");
+    assert_forbidden("use std::*; use thread::sleep as nap;", "std::thread::sleep");
+    assert_accepted("use std::*; use collections::BTreeMap; use tokio::sync::watch;");
+    assert_accepted("use std::*; mod fs { pub struct File; } use fs::File;");
+}
+
+#[test]
 fn a_macro_joins_only_the_names_that_it_can_capture() {
     let file = |pattern: &str, body: &str, arguments: &str| {
         format!("macro_rules! m {{ ({pattern}) => {{ {body} }} }} fn f() {{ m!({arguments}); }}")
@@ -167,6 +175,9 @@ fn methods_of_paths_that_access_files_are_found() {
         ("use super::*; fn f(p: PathBuf) { p.exists(); }", 1),
         ("use std::*; use path::*; fn f() { Path::new(name).read_dir(); }", 1),
         ("use super::*; fn f(key: Key) { key.exists(Path::Fast); }", 0),
+        ("use crate::tree::Path; fn f(tree: Tree) { tree.exists(Path::new(name)); }", 0),
+        ("use super::{Route as Path, *}; fn f() { Path::new(hops).metadata(); }", 0),
+        ("use super::PathBuf; fn f(p: PathBuf) { p.exists(); }", 1),
         ("use std::{cmp, path as p}; fn f(file: p::PathBuf) { file.exists(); }", 1),
     ] {
         assert_eq!(findings(text).len(), expected_count, "{text}");
