@@ -323,7 +323,7 @@ fn external_protocols_pass_and_their_bugs_are_reported() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let project = Project::create(folder.path());
     for (filter, result) in
-        [("commit_", "ok. 2 passed"), (GOSSIP, "ok. 1 passed"), (TRANSACTIONS, "ok. 3 passed")]
+        [("commit_", "ok. 3 passed"), (GOSSIP, "ok. 1 passed"), (TRANSACTIONS, "ok. 3 passed")]
     {
         let (passed, output) = project.test(filter);
         assert!(passed && output.contains(result), "{filter} does not pass");
