@@ -44,7 +44,10 @@ impl Replacement {
             && let Ok(old) = fs::symlink_metadata(path)
             && old.is_file()
         {
-            copy_access(&old, &file);
+            // The permissions alone could lock out those who had access.
+            #[cfg(unix)]
+            copy_owner(&old, &file);
+            let _ = file.set_permissions(old.permissions());
         }
         Ok(Replacement { file, temp_path: Some(temp_path.into()), path: path.to_owned() })
     }
@@ -81,17 +84,29 @@ impl Drop for Replacement {
     }
 }
 
-/// Gives `file` the old file's owner, group and permissions, as far as the system allows. The
-/// permissions alone could lock out those who had access.
-fn copy_access(old: &fs::Metadata, file: &File) {
-    #[cfg(unix)]
-    {
-        use std::os::unix::fs::{MetadataExt, fchown};
-        // Any member can set the group, but only root can set the owner.
+/// Gives `file` the old file's owner and group, as far as this user can. Returns whether it now has
+/// both.
+///
+/// The store's systemd unit kills a server that calls `fchown`, so this makes no call that is
+/// unnecessary or bound to fail.
+#[cfg(unix)]
+pub fn copy_owner(old: &fs::Metadata, file: &File) -> bool {
+    use rustix::process::{getegid, geteuid, getgroups};
+    use std::os::unix::fs::{MetadataExt, fchown};
+
+    let Ok(new) = file.metadata() else { return false };
+    let is_root = geteuid().is_root();
+    let mut groups = getgroups().unwrap_or_default();
+    groups.push(getegid());
+    let is_member = groups.iter().any(|group| group.as_raw() == old.gid());
+
+    if new.gid() != old.gid() && (is_root || is_member) {
         let _ = fchown(file, None, Some(old.gid()));
+    }
+    if new.uid() != old.uid() && is_root {
         let _ = fchown(file, Some(old.uid()), None);
     }
-    let _ = file.set_permissions(old.permissions());
+    file.metadata().is_ok_and(|new| new.uid() == old.uid() && new.gid() == old.gid())
 }
 
 /// Like [`fs::write`], but atomic. Nothing is synced, and a symbolic link is replaced.

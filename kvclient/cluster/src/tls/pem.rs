@@ -71,10 +71,10 @@ impl Replacement {
 
         // A file with a key starts out private. Let its readers back in, as far as this user can.
         #[cfg(unix)]
-        if let Ok(old) = path.metadata() {
-            use std::os::unix::fs::{MetadataExt, fchown};
-            let _ = fchown(new.file.file(), Some(old.uid()), Some(old.gid()))
-                .and_then(|()| new.file.file().set_permissions(old.permissions()));
+        if let Ok(old) = path.metadata()
+            && atomic::copy_owner(&old, new.file.file())
+        {
+            let _ = new.file.file().set_permissions(old.permissions());
         }
         Ok(new)
     }
