@@ -5,6 +5,8 @@
 e() {
     local code=0 text
     text=$(timeout 20 etcdctl --endpoints "$servers" "$@" 2>&1) || code=$?
+    # etcdctl logs a retry if an etcd member has not yet heard of a new token.
+    text=$(sed '/^{"level.*invalid auth token/d' <<<"$text")
     printf '\n$ %s\n%s\n' "${*//$'\n'/; }" "$text"
     [ $code = 0 ] || echo "exit code $code"
 }
@@ -302,9 +304,8 @@ users() {
 
 # Masks values that differ between any two clusters.
 common() {
-    # etcdctl logs each error as JSON before printing it. It also logs a retry if an etcd member has not yet heard of a new token.
-    sed -E '/^\{"level.*invalid auth token/d
-        s/^\{"level.*"error":"rpc error: (.*)"\}/\1/
+    # etcdctl logs each error as JSON before printing it.
+    sed -E 's/^\{"level.*"error":"rpc error: (.*)"\}/\1/
         s/127\.0\.0\.1:[0-9]+/SERVER/g; s/\b[0-9a-f]{13,16}\b/ID/g; s/\b[0-9]{15,20}\b/ID/g
         s/("(member_id|leader)":|"MemberID" : )[0-9]+/\1ID/g; s/^[0-9a-f]+, ((un)?started)/ID, \1/
         s/^Member +[0-9a-f]+ /Member ID /; s/in cluster +/in cluster /; s/(member (update|promote|remove)) [0-9a-f]{1,2}\b/\1 ID/
