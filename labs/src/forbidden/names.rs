@@ -223,8 +223,12 @@ impl Names {
                     "import it where it is needed, without `pub`",
                 );
             } else if path.len() > 1 {
+                // A name that is imported explicitly does not come from a glob.
+                if !self.aliases.contains_key(&import.path[0]) {
+                    self.check_all(&import.path, import.span, findings);
+                }
                 // An import brings in both the module and the macro of that name.
-                self.check_all(&import.path, import.span, findings);
+                self.check(&path, import.span, findings);
                 self.check(&as_macro(path), import.span, findings);
             }
         }

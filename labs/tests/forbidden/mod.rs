@@ -87,6 +87,8 @@ fn an_import_may_start_with_a_name_from_a_glob() {
     assert_forbidden("use std::*; use thread::sleep as nap;", "std::thread::sleep");
     assert_accepted("use std::*; use collections::BTreeMap; use tokio::sync::watch;");
     assert_accepted("use std::*; mod fs { pub struct File; } use fs::File;");
+    assert_accepted("use tokio::*; use crate::net; use net::Peer;");
+    assert_accepted("use std::*; use super::files as fs; use fs::Name;");
 }
 
 #[test]
