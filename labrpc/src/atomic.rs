@@ -87,8 +87,8 @@ impl Drop for Replacement {
 /// Gives `file` the old file's owner and group, as far as this user can. Returns whether it now has
 /// both.
 ///
-/// The store's systemd unit kills a server that calls `fchown`, so this makes no call that is
-/// unnecessary or bound to fail.
+/// The systemd unit of 0.5.0 and earlier kills a server that calls `fchown`, so this makes no call
+/// that is unnecessary or bound to fail.
 #[cfg(unix)]
 pub fn copy_owner(old: &fs::Metadata, file: &File) -> bool {
     use rustix::process::{getegid, geteuid, getgroups};
