@@ -234,6 +234,8 @@ impl Browser {
 
     /// Clicks the centre of an element.
     pub fn click_element(&mut self, selector: &str) {
+        // A pending redraw could move the element between its measurement and the click.
+        self.await_frame();
         let center = self.eval(&format!(
             "(() => {{ const box = document.querySelector({}).getBoundingClientRect();
                 return [box.x + box.width / 2, box.y + box.height / 2]; }})()",
