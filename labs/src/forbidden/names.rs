@@ -175,11 +175,13 @@ impl Names {
 
     /// Returns the paths that this path could resolve to. `core` and `alloc` are replaced by `std`.
     pub(super) fn resolve_all(&self, path: &[String]) -> Vec<Vec<String>> {
-        let mut targets = vec![self.resolve(path)];
+        // An explicit import shadows a glob. Scopes are unknown, so it does so in the whole file.
+        let path = self.resolve(path);
+        let mut targets = vec![path.clone()];
         // Any glob import may provide a name that the file does not define.
         for import in &self.imports {
             if import.is_glob && !self.defined_names.contains(&path[0]) {
-                targets.push(self.resolve(&[&import.path, path].concat()));
+                targets.push(self.resolve(&[&import.path[..], &path].concat()));
             }
         }
         targets
@@ -223,12 +225,8 @@ impl Names {
                     "import it where it is needed, without `pub`",
                 );
             } else if path.len() > 1 {
-                // A name that is imported explicitly does not come from a glob.
-                if !self.aliases.contains_key(&import.path[0]) {
-                    self.check_all(&import.path, import.span, findings);
-                }
                 // An import brings in both the module and the macro of that name.
-                self.check(&path, import.span, findings);
+                self.check_all(&import.path, import.span, findings);
                 self.check(&as_macro(path), import.span, findings);
             }
         }

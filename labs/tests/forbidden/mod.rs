@@ -89,6 +89,14 @@ fn an_import_may_start_with_a_name_from_a_glob() {
     assert_accepted("use std::*; mod fs { pub struct File; } use fs::File;");
     assert_accepted("use tokio::*; use crate::net; use net::Peer;");
     assert_accepted("use std::*; use super::files as fs; use fs::Name;");
+    assert_forbidden("use std::*; use fs as files; fn f() { files::read(1); }", "std::fs::read");
+}
+
+#[test]
+fn an_explicit_import_shadows_a_glob() {
+    assert_accepted("use tokio::*; use crate::net; fn f(_: net::Peer) {}");
+    assert_accepted("use std::*; use super::files as fs; fn f() { fs::name(); }");
+    assert_accepted("use tokio::*; use crate::net; use {net::Peer};");
 }
 
 #[test]
