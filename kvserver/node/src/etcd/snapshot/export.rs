@@ -31,8 +31,9 @@ struct Change {
 }
 
 /// The memory for each version in a [`History`] that is being hashed: the change itself, and its
-/// index in two lists.
-const VERSION_BYTES: u64 = (size_of::<Change>() + 2 * size_of::<usize>()) as u64;
+/// index in two lists. Half as much again is for the allocator's rounding, a snapshot's layout and
+/// the threads that encode it.
+const VERSION_BYTES: u64 = (size_of::<Change>() + 2 * size_of::<usize>()) as u64 * 3 / 2;
 const CHUNK_LEN: usize = 4_096;
 
 /// A list in chunks. One allocation of its whole size can fail even if that much memory is free.
@@ -310,7 +311,7 @@ impl ServerContext {
         let mut hash = hmac_sha256::Hash::new();
         while remaining_bytes > 0 {
             let next_part = move || {
-                let mut part = Vec::new();
+                let mut part = Vec::with_capacity(PART_BYTES);
                 while part.len() < PART_BYTES
                     && let Some(chunk) = chunks.next()
                 {

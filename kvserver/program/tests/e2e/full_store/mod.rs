@@ -144,6 +144,27 @@ fn limited_with_one_lease() {
     run_table(Fill::OneLease);
 }
 
+/// Every snapshot that a server accepts must fit into its memory. Of 384 MiB, the allocator's own
+/// choice of arenas would cover only two thirds.
+#[test]
+#[ignore = "requires optimized programs in the directory RAFTLAB_PROGRAMS; .ci/nightly provides them"]
+fn limited_with_repeated_snapshots() {
+    let programs = programs("RAFTLAB_PROGRAMS");
+    for limit in [384 << 20, MEMORY_LIMIT] {
+        let servers = Servers::start([(); 3].map(|()| programs.clone()), Some(limit));
+        let capacity =
+            Fill::ManyVersions.commands_per_100_mb() * (limit / 3) as usize / 100_000_000;
+        let mut next = 0;
+        // The peaks are where two snapshots just fit, and where one does.
+        for percent in [45, 50, 75, 80, 83, 86, 90, 100] {
+            next = servers.fill(Fill::ManyVersions, next..capacity * percent / 100);
+            let expected = if percent <= 80 { Expected::Answer } else { Expected::Bounded };
+            servers.send(ASKED, expected, "etcdctl snapshot save $$.db && rm $$.db");
+        }
+        servers.finish();
+    }
+}
+
 /// Puts 100 kB on each of this many connections at once. Returns how many puts succeeded.
 async fn send_burst(servers: &Servers, connections: usize) -> usize {
     let mut clients = Vec::new();

@@ -52,7 +52,8 @@ pub(super) const REQUESTS: &[(Expected, &str)] = &[
     (Bounded, r#"http /txn -d '{"then":[{"delete":{"key":"missing"}},{"get":{"prefix":"k/"}}]}'"#),
     (Full, "http /kv/new -d 1"),
     (Full, r#"http /leases -d '{"seconds":60}'"#),
-    (Full, r#"http /import -d '{"new":"1"}'"#),
+    // There are more clients than concurrent imports. curl retries status 503, but not 507.
+    (Full, r#"http /import --retry 5 -d '{"new":"1"}'"#),
 
     (Answer, "etcdctl get kept"),
     (Answer, "etcdctl get --prefix k/ --count-only --write-out fields"),
