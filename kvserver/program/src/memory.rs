@@ -1,5 +1,4 @@
-//! Finds the memory limit of this process, from which the default quota and the allocators'
-//! settings follow.
+//! Finds the memory limit of this process, from which the default quota follows.
 
 use std::path::{Path, PathBuf};
 
@@ -17,54 +16,24 @@ pub(crate) fn default_quota() -> Option<u64> {
     Some(lowest_limit / LIMIT_PER_QUOTA)
 }
 
-/// Under `ulimit -v` or `ulimit -d`, starts this program again with settings that the allocators
-/// read only at startup. Those that the user has set are kept.
-pub(crate) fn configure_allocators() {
-    #[cfg(target_os = "linux")]
+/// Under `ulimit -v`, starts this program again with a setting that glibc reads only at startup.
+/// Otherwise it reserves 64 MiB of the address space for each thread, which the server never uses.
+pub(crate) fn save_address_space() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
     {
+        use nix::sys::resource::{Resource, getrlimit};
         use std::{env, os::unix::process::CommandExt, process::Command};
-        let mut variables = allocator_variables();
-        variables.retain(|(name, _)| env::var_os(name).is_none());
-        if !variables.is_empty()
+        if getrlimit(Resource::RLIMIT_AS).is_ok_and(|(limit, _)| limit < UNLIMITED)
+            && env::var_os("MALLOC_ARENA_MAX").is_none()
             && let Ok(program) = env::current_exe()
         {
             // If this fails, the server runs as it is.
-            let _ = Command::new(program).args(env::args_os().skip(1)).envs(variables).exec();
+            let _ = Command::new(program)
+                .args(env::args_os().skip(1))
+                .env("MALLOC_ARENA_MAX", "1")
+                .exec();
         }
     }
-}
-
-/// Returns the environment variables with which the allocators can use most of a resource limit.
-#[cfg(target_os = "linux")]
-fn allocator_variables() -> Vec<(&'static str, String)> {
-    use nix::sys::resource::{Resource, getrlimit};
-    const CODE_MIB: u64 = 32;
-    const STACKS_MIB: u64 = 64;
-    /// mimalloc manages an arena in chunks of this size.
-    const CHUNK_MIB: u64 = 32;
-    const DEFAULT_ARENA_MIB: u64 = 1024;
-    const FALLBACK_ARENA_MIB: u64 = 128;
-
-    let limit = |resource| getrlimit(resource).map_or(UNLIMITED, |(soft_limit, _)| soft_limit);
-    let address_space = limit(Resource::RLIMIT_AS);
-    let mut variables = Vec::new();
-    // glibc would reserve 64 MiB of the address space for each thread, which the server never uses.
-    if cfg!(target_env = "gnu") && address_space < UNLIMITED {
-        variables.push(("MALLOC_ARENA_MAX", "1".to_owned()));
-    }
-
-    // If its default arena does not fit, mimalloc takes fallback arenas, which can leave half of a
-    // small limit outside any arena. Allocations there grow its page map, which never shrinks.
-    let data_bytes = limit(Resource::RLIMIT_DATA).min(address_space.saturating_sub(CODE_MIB << 20));
-    let heap_mib = (data_bytes >> 20).saturating_sub(STACKS_MIB) / CHUNK_MIB * CHUNK_MIB;
-    if (FALLBACK_ARENA_MIB..DEFAULT_ARENA_MIB).contains(&heap_mib) {
-        variables.push(("MIMALLOC_ARENA_RESERVE", format!("{heap_mib}MiB")));
-    }
-    // It would also move large buffers out of the arenas when they grow.
-    if resource_limits().any(|limit| limit < UNLIMITED) {
-        variables.push(("MIMALLOC_REMAP_THRESHOLD", "0".to_owned()));
-    }
-    variables
 }
 
 #[cfg(target_os = "linux")]

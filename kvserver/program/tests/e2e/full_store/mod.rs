@@ -144,13 +144,13 @@ fn limited_with_one_lease() {
     run_table(Fill::OneLease);
 }
 
-/// Every snapshot that a server accepts must fit into its memory. Of 384 MiB, the allocator's own
-/// choice of arenas would cover only two thirds.
+/// Every snapshot that a server accepts must fit into its memory. Of 384 MiB, the allocator's
+/// arenas cover only two thirds.
 #[test]
 #[ignore = "requires optimized programs in the directory RAFTLAB_PROGRAMS; .ci/nightly provides them"]
 fn limited_with_repeated_snapshots() {
     let programs = programs("RAFTLAB_PROGRAMS");
-    for limit in [384 << 20, MEMORY_LIMIT] {
+    for limit in [MEMORY_LIMIT, 384 << 20] {
         let servers = Servers::start([(); 3].map(|()| programs.clone()), Some(limit));
         let capacity =
             Fill::ManyVersions.commands_per_100_mb() * (limit / 3) as usize / 100_000_000;
