@@ -57,7 +57,7 @@ impl Failure {
 
 /// Parses the command line and runs the command.
 pub fn main() -> ExitCode {
-    memory::save_address_space();
+    memory::configure_allocators();
     match cli::run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure { exit_code, messages }) => {

@@ -1,5 +1,6 @@
-//! Finds the memory limit of this process, from which the default quota follows.
+//! Finds the memory limits of this process, and adapts the allocators to them.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// The limit divided by this number is the default quota. A server holds its data twice while it
@@ -7,45 +8,92 @@ use std::path::{Path, PathBuf};
 const LIMIT_PER_QUOTA: u64 = 3;
 /// cgroup v1 reports the absence of a limit as a number just below 2^63.
 const UNLIMITED: u64 = 1 << 62;
+/// mimalloc takes address space in arenas of at least this size. What is left over is of little
+/// use: allocations outside the arenas grow its page map, which never shrinks.
+const ARENA_BYTES: u64 = 128 << 20;
+/// The address space for the code and the stacks, which varies with the number of threads.
+const CODE_AND_STACK_BYTES: Range<u64> = (32 << 20)..(64 << 20);
 
-/// Returns the default memory quota, or `None` if the process has no memory limit.
-pub(crate) fn default_quota() -> Option<u64> {
-    let mut limits = cgroup_limits(|path| std::fs::read_to_string(path).ok());
-    limits.extend(resource_limits());
-    let lowest_limit = limits.into_iter().filter(|limit| *limit < UNLIMITED).min()?;
-    Some(lowest_limit / LIMIT_PER_QUOTA)
+/// The memory limits of this process, in bytes.
+#[derive(Default)]
+pub(crate) struct MemoryLimits {
+    cgroup: Option<u64>,
+    /// `ulimit -d`.
+    data: Option<u64>,
+    /// `ulimit -v`.
+    address_space: Option<u64>,
 }
 
-/// Under `ulimit -v`, starts this program again with a setting that glibc reads only at startup.
-/// Otherwise it reserves 64 MiB of the address space for each thread, which the server never uses.
-pub(crate) fn save_address_space() {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+impl MemoryLimits {
+    pub(crate) fn read() -> MemoryLimits {
+        let limits = cgroup_limits(|path| std::fs::read_to_string(path).ok());
+        let cgroup = limits.into_iter().filter(|limit| *limit < UNLIMITED).min();
+        MemoryLimits { cgroup, ..resource_limits() }
+    }
+
+    /// Returns the default memory quota, or `None` if there is no limit.
+    pub(crate) fn default_quota(&self) -> Option<u64> {
+        let lowest = [self.cgroup, self.data, self.address_space].into_iter().flatten().min()?;
+        Some(lowest / LIMIT_PER_QUOTA)
+    }
+
+    /// Returns how much memory the process can count on, or `None` if there is no limit.
+    pub(crate) fn usable_bytes(&self) -> Option<u64> {
+        let address_space = self.address_space.map(usable_address_space);
+        [self.cgroup, self.data, address_space].into_iter().flatten().min()
+    }
+}
+
+/// Returns the address space of the code, the stacks, and the arenas that are sure to fit too.
+fn usable_address_space(limit: u64) -> u64 {
+    let arena_count = limit.saturating_sub(CODE_AND_STACK_BYTES.end) / ARENA_BYTES;
+    CODE_AND_STACK_BYTES.start + arena_count * ARENA_BYTES
+}
+
+/// Under `ulimit -v` or `ulimit -d`, starts this program again with settings that the allocators
+/// read only at startup. Those that the user has set are kept.
+pub(crate) fn configure_allocators() {
+    #[cfg(target_os = "linux")]
     {
-        use nix::sys::resource::{Resource, getrlimit};
         use std::{env, os::unix::process::CommandExt, process::Command};
-        if getrlimit(Resource::RLIMIT_AS).is_ok_and(|(limit, _)| limit < UNLIMITED)
-            && env::var_os("MALLOC_ARENA_MAX").is_none()
+        let limits = resource_limits();
+        let mut variables = Vec::new();
+        // glibc would reserve 64 MiB of address space for each thread, which the server never uses.
+        if cfg!(target_env = "gnu") && limits.address_space.is_some() {
+            variables.push(("MALLOC_ARENA_MAX", "1"));
+        }
+        // `ulimit -d` counts writable memory, and mimalloc would make whole arenas writable.
+        if limits.data.is_some() {
+            variables.push(("MIMALLOC_ARENA_EAGER_COMMIT", "0"));
+        }
+
+        variables.retain(|(name, _)| env::var_os(name).is_none());
+        if !variables.is_empty()
             && let Ok(program) = env::current_exe()
         {
             // If this fails, the server runs as it is.
-            let _ = Command::new(program)
-                .args(env::args_os().skip(1))
-                .env("MALLOC_ARENA_MAX", "1")
-                .exec();
+            let _ = Command::new(program).args(env::args_os().skip(1)).envs(variables).exec();
         }
     }
 }
 
 #[cfg(target_os = "linux")]
-fn resource_limits() -> impl Iterator<Item = u64> {
+fn resource_limits() -> MemoryLimits {
     use nix::sys::resource::{Resource, getrlimit};
-    let limits = [Resource::RLIMIT_AS, Resource::RLIMIT_DATA].into_iter().flat_map(getrlimit);
-    limits.map(|(soft_limit, _)| soft_limit)
+    let limit = |resource| {
+        let (soft_limit, _) = getrlimit(resource).ok()?;
+        (soft_limit < UNLIMITED).then_some(soft_limit)
+    };
+    MemoryLimits {
+        cgroup: None,
+        data: limit(Resource::RLIMIT_DATA),
+        address_space: limit(Resource::RLIMIT_AS),
+    }
 }
 
 #[cfg(not(target_os = "linux"))]
-fn resource_limits() -> Option<u64> {
-    None
+fn resource_limits() -> MemoryLimits {
+    MemoryLimits::default()
 }
 
 /// Returns the limits of the process's control groups and of their parents. See cgroups(7) and
@@ -131,6 +179,16 @@ fn unescape(path: &str) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn usable_address_space_grows_by_whole_arenas() {
+        for (limit, usable) in [(48, 32), (416, 288), (448, 416), (512, 416), (1024, 500)] {
+            let address_space = Some(limit << 20);
+            let limits = MemoryLimits { cgroup: None, data: Some(500 << 20), address_space };
+            assert_eq!(limits.usable_bytes(), Some(usable << 20), "{limit} MiB");
+        }
+        assert_eq!(MemoryLimits::default().usable_bytes(), None);
+    }
 
     #[test]
     fn the_limits_of_both_versions_and_of_parent_groups_are_found() {

@@ -22,6 +22,10 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+/// What a busy server needs even with a small quota: for its stacks, its log, the snapshot that it
+/// is writing, and the allocator's partly used pages.
+const OVERHEAD_BYTES: u64 = 112 << 20;
+
 /// Another member's memory quota.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MemberQuota {
@@ -37,6 +41,8 @@ pub(crate) struct Capacity {
     metrics: Arc<Metrics>,
     /// This server's memory quota in bytes; `u64::MAX` if it has none.
     quota: u64,
+    /// The memory that the process can use; `u64::MAX` if it has no limit.
+    memory_limit: u64,
     /// The limit for the uncommitted entries.
     pub(crate) queue_bytes: u64,
     /// The size of the requests that are still arriving, or wait until they can be proposed.
@@ -68,6 +74,7 @@ impl Capacity {
             wal,
             metrics,
             quota,
+            memory_limit: settings.memory_limit.unwrap_or(u64::MAX),
             waiting_bytes: Rc::default(),
             // A proposed write exists in several copies.
             queue_bytes: (quota / 8).clamp(4 << 20, 128 << 20),
@@ -119,6 +126,7 @@ impl Capacity {
     /// reached can take a full store slightly above it, so this allows a margin.
     pub(crate) fn has_space_for_copy(&self, bytes: u64) -> bool {
         bytes <= self.quota.saturating_add(2 * self.queue_bytes)
+            && bytes <= self.max_bytes_of_all_copies() / 2
     }
 
     /// Returns the memory that is left for a snapshot's data or for a list of all versions.
@@ -126,7 +134,14 @@ impl Capacity {
     /// progress.
     pub(crate) fn spare_bytes(&self, bytes: u64) -> u64 {
         let limit = self.quota.saturating_mul(2).saturating_add(self.queue_bytes);
-        limit.saturating_sub(bytes)
+        limit.min(self.max_bytes_of_all_copies()).saturating_sub(bytes)
+    }
+
+    /// Returns what the memory limit leaves for the store and its copies. This trusts that a full
+    /// store fits, so that a small one can be copied under any limit.
+    fn max_bytes_of_all_copies(&self) -> u64 {
+        let full_store = self.quota.saturating_add(self.queue_bytes);
+        self.memory_limit.saturating_sub(OVERHEAD_BYTES).max(full_store)
     }
 
     /// Returns the limit for the writes that this server has proposed.

@@ -146,8 +146,9 @@ impl Router {
 
         if !engine.capacity.has_space_for_copy(engine.total_bytes()) {
             return Err(NodeError::Invalid(
-                "cannot read without a leader: the data is far above the memory quota, and would \
-                 have to be loaded twice. Start the other servers, or raise storage.memory-quota"
+                "cannot read without a leader: the data would have to be loaded twice, and is too \
+                 large for that. Start the other servers, or raise the memory limit and \
+                 storage.memory-quota"
                     .to_owned(),
             ));
         }

@@ -64,6 +64,8 @@ pub struct Settings {
     pub trailing_entries: u64,
     /// Writes are refused while the data and its history take this many bytes or more.
     pub memory_quota: Option<u64>,
+    /// The memory that the whole process can use, in bytes. It has no effect without a quota.
+    pub memory_limit: Option<u64>,
     /// Revisions that were replaced longer ago than this are compacted.
     pub max_history_age: Option<Duration>,
     /// All but this many revisions are compacted.
@@ -118,6 +120,7 @@ impl Settings {
             snapshot_bytes: 64 << 20,
             trailing_entries: 10_240,
             memory_quota: None,
+            memory_limit: None,
             max_history_age: None,
             max_history_revisions: None,
             revision_increment: None,

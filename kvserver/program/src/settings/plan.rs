@@ -212,8 +212,10 @@ impl Settings {
         server.max_entries = self.parsed("raft.max-entries");
         server.snapshot_bytes = self.value("storage.snapshot-size", values::parse_size);
         server.trailing_entries = self.parsed("storage.trailing-entries");
+        let limits = crate::memory::MemoryLimits::read();
+        server.memory_limit = limits.usable_bytes();
         server.memory_quota = match self.text("storage.memory-quota") {
-            "" => crate::memory::default_quota(),
+            "" => limits.default_quota(),
             "off" => None,
             size => values::parse_size(size),
         };

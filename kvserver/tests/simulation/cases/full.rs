@@ -12,6 +12,7 @@ use kv_store::{
     Command, CommandError, Compare, Delete, Keys, MAX_OPERATIONS, Operand, Operation, Read,
     Relation, Txn,
 };
+use kv_testing::etcd::CallError;
 use kv_workload::put;
 use kvclient::protocol::Server;
 use labrpc::context;
@@ -33,6 +34,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(1, ranges_and_watches_say_that_they_exceed_a_message),
     case!(1, a_watch_ends_at_a_revision_with_too_many_events),
     case!(3, a_snapshot_replaces_the_data_if_there_is_no_memory_for_both),
+    case!(1, the_history_is_listed_only_within_the_memory_limit),
     case!(1, the_log_gives_way_before_writes_are_refused),
 ];
 
@@ -56,11 +58,15 @@ pub(super) async fn write_batches(servers: &Servers, prefix: &str, count: usize)
 }
 
 async fn hash(servers: &Servers, server: u8) -> u32 {
+    try_hash(servers, server).await.expect("there is memory for the hash")
+}
+
+async fn try_hash(servers: &Servers, server: u8) -> Result<u32, CallError> {
     servers.read(server, "a", Consistency::Strong).await.expect("the server catches up");
     let request = HashKVRequest::default();
     let client = servers.etcd(server).await;
     let response = client.call::<HashKVResponse>("etcdserverpb.Maintenance/HashKV", &request).await;
-    response.expect("there is memory for the hash").hash
+    Ok(response?.hash)
 }
 
 /// Deletes all keys, compacts, and waits for a write. Returns the revision of the deletion.
@@ -315,6 +321,25 @@ async fn a_snapshot_replaces_the_data_if_there_is_no_memory_for_both(servers: &S
     servers.wait_for_key(3, "missed").await;
     assert!(servers.status(3).await.snapshot_index > 0);
     assert_eq!(hash(servers, 3).await, hash(servers, 1).await);
+}
+
+async fn the_history_is_listed_only_within_the_memory_limit(servers: &Servers) {
+    servers.disable_judge();
+    servers.start().await;
+    // The data takes 4.6 MB, and its list 5.6 MB.
+    write_batches(servers, "k", 280).await;
+    let limited = |mib: u64| {
+        move |settings: &mut kv_node::Settings| {
+            (settings.memory_quota, settings.memory_limit) = (Some(5 << 20), Some(mib << 20))
+        }
+    };
+    let expected = hash(servers, 1).await;
+    servers.reboot(1, limited(128)).await;
+    assert_eq!(hash(servers, 1).await, expected);
+
+    servers.reboot(1, limited(120)).await;
+    let (_, message) = try_hash(servers, 1).await.expect_err("the list does not fit");
+    assert!(message.contains("too many versions"), "{message}");
 }
 
 async fn the_log_gives_way_before_writes_are_refused(servers: &Servers) {

@@ -143,7 +143,12 @@ async fn stale_reads_load_a_copy_only_without_a_leader_and_within_the_quota(serv
         (settings.memory_quota, settings.trailing_entries) = (Some(1), 2)
     };
     servers.restart(1, small_quota).await;
-    super::servers::assert_fails_with(read().await, "far above the memory quota");
+    super::servers::assert_fails_with(read().await, "loaded twice");
+    let small_limit = |settings: &mut kv_node::Settings| {
+        (settings.memory_quota, settings.memory_limit) = (Some(12 << 20), Some(100 << 20))
+    };
+    servers.reboot(1, small_limit).await;
+    super::servers::assert_fails_with(read().await, "loaded twice");
     servers.reboot(1, |_| {}).await;
     assert_eq!(join_all([read(), read()]).await, [Ok("x".to_owned()), Ok("x".to_owned())]);
 

@@ -15,7 +15,7 @@ use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
 use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
 use kv_store::auth::Auth;
-use kv_store::{Head, KeyHistory, LeaseId, Next, Requirement, Revision, Snapshot, Store, Version};
+use kv_store::{Head, KeyHistory, LeaseId, Next, Requirement, Revision, Snapshot, Version};
 use prost::Message;
 use std::pin::pin;
 use std::rc::Rc;
@@ -31,7 +31,7 @@ struct Change {
 }
 
 /// The memory for each version in a [`History`] that is being hashed: the change itself, and its
-/// index in two lists. Half as much again is for the allocator's rounding, a snapshot's layout and
+/// index in two lists. Another 50% covers the allocator's rounding, a snapshot's layout and
 /// the threads that encode it.
 const VERSION_BYTES: u64 = (size_of::<Change>() + 2 * size_of::<usize>()) as u64 * 3 / 2;
 const CHUNK_LEN: usize = 4_096;
@@ -223,7 +223,9 @@ impl ServerContext {
     /// Returns how many lists of all versions fit into the spare memory.
     fn history_capacity(&self) -> Result<u64, Status> {
         let engine = &self.session.node.router.engine;
-        let bytes = self.with_store(Store::version_count)? as u64 * VERSION_BYTES;
+        // The list also has the leases, each of which takes about as much as a version.
+        let count = self.with_store(|store| store.version_count() + store.lease_count())?;
+        let bytes = count as u64 * VERSION_BYTES;
         Ok(engine.capacity.spare_bytes(engine.total_bytes()) / bytes.max(1))
     }
 
@@ -237,8 +239,8 @@ impl ServerContext {
         if self.history_capacity()? == 0 {
             return Err(Status::new(
                 Code::ResourceExhausted,
-                "cannot list the history: it has too many versions for this server's memory quota. \
-                 Compact it first, or use `kv backup`",
+                "cannot list the history: it has too many versions for this server's memory. \
+                 Compact it, raise the memory limit and quota, or use `kv backup`",
             ));
         }
         Ok(permit)

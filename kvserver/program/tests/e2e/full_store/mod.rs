@@ -10,10 +10,10 @@ use kv_node::etcd::messages::{PutRequest, PutResponse};
 use kv_store::Command;
 use kv_testing::{block_on, etcd};
 use requests::{DELETIONS, Expected, REQUESTS, TRANSACTIONS, WATCHES};
-use servers::{Fill, Servers};
+use servers::{Fill, Limit, Servers};
 use std::path::PathBuf;
 
-const MEMORY_LIMIT: u64 = 512 << 20;
+const MEMORY_LIMIT: Limit = Limit::Data(512);
 /// Servers with these numbers get the requests, restart, and fall behind.
 const ASKED: u8 = 1;
 const RESTARTED: u8 = 2;
@@ -144,21 +144,28 @@ fn limited_with_one_lease() {
     run_table(Fill::OneLease);
 }
 
-/// Every snapshot that a server accepts must fit into its memory. Of 384 MiB, the allocator's
-/// arenas cover only two thirds.
+/// Every snapshot that a server accepts must fit into its memory.
 #[test]
 #[ignore = "requires optimized programs in the directory RAFTLAB_PROGRAMS; .ci/nightly provides them"]
 fn limited_with_repeated_snapshots() {
     let programs = programs("RAFTLAB_PROGRAMS");
-    for limit in [MEMORY_LIMIT, 384 << 20] {
+    // Up to this percentage of the quota, snapshots must be accepted.
+    for (limit, accepted) in [
+        (MEMORY_LIMIT, 80),
+        (Limit::Data(384), 80),
+        (Limit::Data(256), 60),
+        // A third arena of the allocator just fits, and just does not.
+        (Limit::AddressSpace(448), 75),
+        (Limit::AddressSpace(416), 45),
+    ] {
+        println!("{limit:?}");
         let servers = Servers::start([(); 3].map(|()| programs.clone()), Some(limit));
-        let capacity =
-            Fill::ManyVersions.commands_per_100_mb() * (limit / 3) as usize / 100_000_000;
+        let capacity = Fill::ManyVersions.commands_per_100_mb() * (limit.bytes() / 3) / 100_000_000;
         let mut next = 0;
         // The peaks are where two snapshots just fit, and where one does.
-        for percent in [45, 50, 75, 80, 83, 86, 90, 100] {
+        for percent in [33, 40, 45, 50, 54, 60, 65, 70, 75, 80, 83, 86, 90, 100] {
             next = servers.fill(Fill::ManyVersions, next..capacity * percent / 100);
-            let expected = if percent <= 80 { Expected::Answer } else { Expected::Bounded };
+            let expected = if percent <= accepted { Expected::Answer } else { Expected::Bounded };
             servers.send(ASKED, expected, "etcdctl snapshot save $$.db && rm $$.db");
         }
         servers.finish();

@@ -60,17 +60,38 @@ impl Fill {
     }
 }
 
+/// A resource limit, in MiB.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Limit {
+    Data(usize),
+    AddressSpace(usize),
+}
+
+impl Limit {
+    pub(super) fn bytes(self) -> usize {
+        let (Limit::Data(mib) | Limit::AddressSpace(mib)) = self;
+        mib << 20
+    }
+
+    fn prlimit_option(self) -> String {
+        match self {
+            Limit::Data(_) => format!("--data={}", self.bytes()),
+            Limit::AddressSpace(_) => format!("--as={}", self.bytes()),
+        }
+    }
+}
+
 pub(super) struct Servers {
     pub(super) cluster: Cluster,
     /// The folder with the programs of each server.
     programs: [PathBuf; 3],
-    memory_limit: Option<u64>,
+    memory_limit: Option<Limit>,
     unexpected_count: Cell<usize>,
 }
 
 impl Servers {
     /// Starts a cluster with the key `kept` and lease 1.
-    pub(super) fn start(programs: [PathBuf; 3], memory_limit: Option<u64>) -> Servers {
+    pub(super) fn start(programs: [PathBuf; 3], memory_limit: Option<Limit>) -> Servers {
         let unexpected_count = Cell::new(0);
         let mut servers =
             Servers { cluster: Cluster::new(3), programs, memory_limit, unexpected_count };
@@ -84,9 +105,9 @@ impl Servers {
 
     /// Returns the command that runs a program of this server within the memory limit.
     pub(super) fn limited(&self, server: u8, name: &str) -> Command {
-        let limit = self.memory_limit.map_or("unlimited".to_owned(), |bytes| bytes.to_string());
         let mut command = labrpc::process::command("prlimit");
-        command.args([&format!("--data={limit}"), "--core=0"]).current_dir(self.cluster.folder());
+        command.args(self.memory_limit.map(Limit::prlimit_option));
+        command.arg("--core=0").current_dir(self.cluster.folder());
         command.arg(self.programs(server).join(name));
         command
     }
