@@ -8,6 +8,7 @@
 //! A *gap* is a range of revisions that was skipped when the store was restored from a backup. A
 //! *tombstone* is what remains of a deleted key while its deletion can still be watched.
 
+use crate::growth::limit_growth;
 use crate::history::{Change, Changes};
 use crate::record::Version;
 use crate::request::NO_LEASE;
@@ -262,6 +263,11 @@ impl EventScan {
     pub fn remaining_changes(&self, store: &Store) -> usize {
         let position = |revision| store.changes.position_of(revision);
         (position(self.next.saturating_add(1)) - position(self.next)).saturating_sub(self.offset)
+    }
+
+    /// Keeps the next step, with this budget, from allocating much more than `max_bytes`.
+    pub fn limit_growth(&mut self, budget: usize, max_bytes: usize) {
+        limit_growth(&mut self.events, budget, max_bytes);
     }
 
     /// Scans up to `budget` changes. Returns true once the batch is complete.

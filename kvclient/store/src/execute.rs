@@ -3,6 +3,7 @@
 //! Commands are fully validated before anything is written: first the operations to execute are
 //! selected, then all of them are checked.
 
+use crate::growth::limit_growth;
 use crate::history::Change;
 use crate::record::{Version, VersionRef};
 use crate::request::NO_LEASE;
@@ -284,6 +285,7 @@ impl Store {
     fn delete(&mut self, delete: &Delete, pending: &mut PendingRevision) -> Done {
         let mut count = 0;
         let mut previous = Vec::new();
+        let max_bytes = pending.result_bytes.unwrap_or(0);
         loop {
             let existing = self.keys.range(&delete.keys, Revision::MAX).take(DELETE_BATCH);
             let batch: Vec<Bytes> = existing.map(|(key, _)| key.clone()).collect();
@@ -292,6 +294,7 @@ impl Store {
                 if delete.previous {
                     let has_memory = pending.reserve(size_of::<Pair>());
                     if has_memory {
+                        limit_growth(&mut previous, 1, max_bytes);
                         previous.push(pair);
                     }
                 }

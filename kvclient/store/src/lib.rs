@@ -28,6 +28,7 @@ mod changes;
 mod execute;
 mod footprint;
 mod grants;
+mod growth;
 mod history;
 mod index;
 mod key_map;

@@ -3,6 +3,7 @@
 //! A read visits the keys of its range in order, and passes each to a [`Collector`], which applies
 //! the read's filters, limit and sort order.
 
+use crate::growth::limit_growth;
 use crate::record::VersionRef;
 use crate::{
     Answer, Bytes, CommandError, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult,
@@ -95,6 +96,7 @@ impl Store {
             if let Some(version) = versions.at(revision)
                 && version.value.is_some()
             {
+                limit_growth(&mut collector.result.pairs, 1, max_bytes);
                 collector.add(read, key, version);
             }
             if collector.bytes() > max_bytes {

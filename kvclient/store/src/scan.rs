@@ -4,6 +4,7 @@
 //! amount of work per step, its *budget*, which is counted in keys. It reads at the revision at
 //! which it started, so commands between the steps do not change its result.
 
+use crate::growth::limit_growth;
 use crate::read::{Collector, satisfies};
 use crate::record::VersionRef;
 use crate::{Answer, Bytes, CommandError, Compare, Done, Keys, Operation, Pair, Revision, Store};
@@ -132,6 +133,12 @@ impl Scan {
     /// store.
     pub fn bytes(&self) -> usize {
         self.pair_count * size_of::<Pair>() + self.collector.bytes()
+    }
+
+    /// Keeps the next step, with this budget, from allocating much more than `max_bytes`.
+    pub fn limit_growth(&mut self, budget: usize, max_bytes: usize) {
+        let bytes_left = max_bytes.saturating_sub(self.pair_count * size_of::<Pair>());
+        limit_growth(&mut self.collector.result.pairs, budget, bytes_left);
     }
 
     /// Examines or sorts up to `budget` keys. Returns the answer once it is complete.

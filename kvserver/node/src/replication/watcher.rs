@@ -139,7 +139,7 @@ impl Watcher {
             }
 
             // Stop if the batch has outgrown the memory for a response.
-            let PausedScan { scan, .. } = paused.as_ref().expect("an incomplete step pauses");
+            let PausedScan { scan, .. } = paused.as_mut().expect("an incomplete step pauses");
             if size_of_val(&scan.events[..]) > replica.pacer.max_result_bytes() {
                 return self.stop_before_revision(scan);
             }
@@ -147,6 +147,7 @@ impl Watcher {
             // Let other tasks run before the next step.
             let is_large = replica.with_log(|log| will_be_large(scan, &log.machine.as_mut().store));
             Box::pin(replica.pacer.next_turn_to_collect(is_large, &mut permit)).await;
+            scan.limit_growth(STEP, replica.pacer.max_result_bytes());
         }
     }
 

@@ -24,7 +24,9 @@ use std::sync::Arc;
 
 /// What a busy server needs even with a small quota: for its stacks, its log, the snapshot that it
 /// is writing, and the allocator's partly used pages.
-const OVERHEAD_BYTES: u64 = 112 << 20;
+const BUSY_OVERHEAD_BYTES: u64 = 112 << 20;
+/// The same for a server that has had no leader since it started.
+const IDLE_OVERHEAD_BYTES: u64 = 64 << 20;
 
 /// Another member's memory quota.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,26 +124,26 @@ impl Capacity {
         entry.frees_space() || (is_metadata && !is_disk_full)
     }
 
-    /// Whether the memory can hold the data twice. Writes that were accepted before the quota was
-    /// reached can take a full store slightly above it, so this allows a margin.
+    /// Whether an idle server can hold the data twice. Writes that were accepted before the quota
+    /// was reached can take a full store slightly above it, so this allows a margin.
     pub(crate) fn has_space_for_copy(&self, bytes: u64) -> bool {
         bytes <= self.quota.saturating_add(2 * self.queue_bytes)
-            && bytes <= self.max_bytes_of_all_copies() / 2
+            && bytes <= self.max_bytes_of_all_copies(IDLE_OVERHEAD_BYTES) / 2
     }
 
     /// Returns the memory that is left for a snapshot's data or for a list of all versions.
     /// Together with the store, they may take twice the quota, plus a margin for writes in
-    /// progress.
+    /// progress, if the memory limit allows it.
     pub(crate) fn spare_bytes(&self, bytes: u64) -> u64 {
         let limit = self.quota.saturating_mul(2).saturating_add(self.queue_bytes);
-        limit.min(self.max_bytes_of_all_copies()).saturating_sub(bytes)
+        limit.min(self.max_bytes_of_all_copies(BUSY_OVERHEAD_BYTES)).saturating_sub(bytes)
     }
 
     /// Returns what the memory limit leaves for the store and its copies. This trusts that a full
     /// store fits, so that a small one can be copied under any limit.
-    fn max_bytes_of_all_copies(&self) -> u64 {
+    fn max_bytes_of_all_copies(&self, overhead: u64) -> u64 {
         let full_store = self.quota.saturating_add(self.queue_bytes);
-        self.memory_limit.saturating_sub(OVERHEAD_BYTES).max(full_store)
+        self.memory_limit.saturating_sub(overhead).max(full_store)
     }
 
     /// Returns the limit for the writes that this server has proposed.

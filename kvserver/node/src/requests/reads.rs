@@ -147,8 +147,8 @@ impl Router {
         if !engine.capacity.has_space_for_copy(engine.total_bytes()) {
             return Err(NodeError::Invalid(
                 "cannot read without a leader: the data would have to be loaded twice, and is too \
-                 large for that. Start the other servers, or raise the memory limit and \
-                 storage.memory-quota"
+                 large for that. Start the other servers, or raise the memory limit (and \
+                 storage.memory-quota, if it is set)"
                     .to_owned(),
             ));
         }

@@ -49,6 +49,7 @@ impl StoreServer {
         let mut permit = None;
         loop {
             let budget = if hold.is_some() { STEP } else { FIRST_STEP };
+            scan.limit_growth(budget, self.replica.pacer.max_result_bytes());
             let step = self.with_store(|store| scan.step(copy.unwrap_or(store), budget));
             self.check_result_size(scan.bytes())?;
             match step {

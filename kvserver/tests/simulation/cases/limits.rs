@@ -19,7 +19,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, entries_leave_the_memory_long_before_the_next_snapshot),
     case!(1, waiting_writes_are_limited_in_bytes),
     case!(1, unfinished_requests_are_limited_in_bytes),
-    case!(2, stale_reads_load_a_copy_only_without_a_leader_and_within_the_quota),
+    case!(2, stale_reads_load_a_copy_only_without_a_leader_and_within_the_limits),
 ];
 
 /// Returns the revision after the command.
@@ -126,7 +126,7 @@ async fn unfinished_requests_are_limited_in_bytes(servers: &Servers) {
     servers.json(1, "kv/put", &json).await.expect("there is memory again");
 }
 
-async fn stale_reads_load_a_copy_only_without_a_leader_and_within_the_quota(servers: &Servers) {
+async fn stale_reads_load_a_copy_only_without_a_leader_and_within_the_limits(servers: &Servers) {
     // The judge does not expect a server to apply its log at startup.
     servers.disable_judge();
     servers.start().await;
@@ -145,7 +145,7 @@ async fn stale_reads_load_a_copy_only_without_a_leader_and_within_the_quota(serv
     servers.restart(1, small_quota).await;
     super::servers::assert_fails_with(read().await, "loaded twice");
     let small_limit = |settings: &mut kv_node::Settings| {
-        (settings.memory_quota, settings.memory_limit) = (Some(12 << 20), Some(100 << 20))
+        (settings.memory_quota, settings.memory_limit) = (Some(12 << 20), Some(70 << 20))
     };
     servers.reboot(1, small_limit).await;
     super::servers::assert_fails_with(read().await, "loaded twice");

@@ -239,8 +239,9 @@ impl ServerContext {
         if self.history_capacity()? == 0 {
             return Err(Status::new(
                 Code::ResourceExhausted,
-                "cannot list the history: it has too many versions for this server's memory. \
-                 Compact it, raise the memory limit and quota, or use `kv backup`",
+                "cannot list the history: it has too many versions and leases for this server's \
+                 memory. Compact it, raise the memory limit (and storage.memory-quota, if it is \
+                 set), or use `kv backup`",
             ));
         }
         Ok(permit)
