@@ -37,7 +37,7 @@ impl MemoryLimits {
         Some(lowest / LIMIT_PER_QUOTA)
     }
 
-    /// Returns how much memory the process can count on, or `None` if there is no limit.
+    /// Returns how much memory the process can use, or `None` if there is no limit.
     pub(crate) fn usable_bytes(&self) -> Option<u64> {
         let address_space = self.address_space.map(usable_address_space);
         [self.cgroup, self.data, address_space].into_iter().flatten().min()

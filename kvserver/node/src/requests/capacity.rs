@@ -139,7 +139,7 @@ impl Capacity {
         limit.min(self.max_bytes_of_all_copies(BUSY_OVERHEAD_BYTES)).saturating_sub(bytes)
     }
 
-    /// Returns what the memory limit leaves for the store and its copies. This trusts that a full
+    /// Returns what the memory limit leaves for the store and its copies. This assumes that a full
     /// store fits, so that a small one can be copied under any limit.
     fn max_bytes_of_all_copies(&self, overhead: u64) -> u64 {
         let full_store = self.quota.saturating_add(self.queue_bytes);
