@@ -340,6 +340,15 @@ async fn the_history_is_listed_only_within_the_memory_limit(servers: &Servers) {
     servers.reboot(1, limited(120)).await;
     let (_, message) = try_hash(servers, 1).await.expect_err("the list does not fit");
     assert!(message.contains("too many versions"), "{message}");
+
+    // This limit leaves 307 KB. The leases take 260 KB in the store, and 101 KB in the list.
+    servers.reboot(1, limited(122)).await;
+    assert_eq!(hash(servers, 1).await, expected);
+    for id in 1..=650 {
+        execute(servers, Command::grant(id, 3_600)).await.expect("there is space");
+    }
+    let (_, message) = try_hash(servers, 1).await.expect_err("the leases are listed too");
+    assert!(message.contains("too many versions and leases"), "{message}");
 }
 
 async fn the_log_gives_way_before_writes_are_refused(servers: &Servers) {
