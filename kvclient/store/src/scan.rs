@@ -135,7 +135,8 @@ impl Scan {
         self.pair_count * size_of::<Pair>() + self.collector.bytes()
     }
 
-    /// Keeps the next step, with this budget, from allocating much more than `max_bytes`.
+    /// Keeps the next step, with this budget, from growing the current list far past `max_bytes`.
+    /// Finished lists count by their length, although they keep their unused capacity.
     pub fn limit_growth(&mut self, budget: usize, max_bytes: usize) {
         let bytes_left = max_bytes.saturating_sub(self.pair_count * size_of::<Pair>());
         limit_growth(&mut self.collector.result.pairs, budget, bytes_left);
