@@ -67,7 +67,7 @@ fn notes_stay_until_their_submissions_are_read_again() {
 #[test]
 fn a_warning_about_many_students_gives_their_number() {
     let (folder, store) = store(&[student("team", [Passed, Failed], "x")]);
-    let flag = Flag { message: "A shallow clone.".to_owned(), concern: Concern::Version };
+    let flag = Flag::new("A shallow clone.".to_owned(), Concern::Version);
     let mut members = Vec::from_iter((1..=30).map(|id| member(&format!("id{id}"), "team")));
     for member in &mut members {
         member.flags.insert("lab2a".to_owned(), vec![flag.clone()]);

@@ -239,7 +239,7 @@ fn a_choice_outlives_another_parts_flag_and_leaves_no_points_once_withdrawn() {
     results.parts.insert("lab2b".to_owned(), chosen.clone());
     let (folder, store) = store(&[results]);
     let mut ana = member("ana", "ana");
-    let flag = Flag { message: "Another branch is newer.".to_owned(), concern: Concern::Version };
+    let flag = Flag::new("Another branch is newer.".to_owned(), Concern::Version);
     ana.flags.insert("lab2b".to_owned(), vec![flag]);
     save_members(&store, &[ana]);
 

@@ -246,7 +246,7 @@ fn the_compiler_is_shown_and_results_without_it_still_hold() {
 fn pages_show_the_course_and_times_in_its_zone() {
     let mut ana = row("ana", [Status::Passed, Status::Failed], "two leaders");
     let message = "Commit ä was rebased on 2026-10-03 12:00 UTC, not 2026-12-01 23:30 UTC.";
-    let flag = Flag { message: message.to_owned(), concern: Concern::Version };
+    let flag = Flag::new(message.to_owned(), Concern::Version);
     ana.member.flags.insert("lab2a".to_owned(), vec![flag]);
     ana.member.group = "Team 1".to_owned();
     let rubric = Rubric {

@@ -151,7 +151,7 @@ fn only_a_choice_moves_the_time_of_flagged_work() {
         source: TimeSource::Commit,
         commit: None,
     };
-    let flag = Flag { message: "Rebased.".to_owned(), concern: Concern::Version };
+    let flag = Flag::new("Rebased.".to_owned(), Concern::Version);
     let mut ana = member("ana", "ana");
     let due = on_day(2).time;
     ana.set_timing(

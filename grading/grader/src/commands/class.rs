@@ -404,7 +404,7 @@ fn inspect(
         }
         for part in released.iter().filter(|part| kit.is_solution(part, &extracted.files)) {
             let message = "The newest code is the released solution.".to_owned();
-            submission.flags.push(Flag { message, concern: Concern::Solution(part.clone()) });
+            submission.flags.push(Flag::new(message, Concern::Solution(part.clone())));
         }
         hashes.insert(submission.id.clone(), hash(&extracted.files));
     }

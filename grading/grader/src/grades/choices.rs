@@ -132,9 +132,7 @@ impl Choices {
                         "Commit {commit:.8} was chosen, but other files were graded. Choose it \
                          again."
                     );
-                    member
-                        .flags
-                        .insert(part.clone(), vec![Flag { message, concern: Concern::Version }]);
+                    member.flags.insert(part.clone(), vec![Flag::new(message, Concern::Version)]);
                 }
             }
         }

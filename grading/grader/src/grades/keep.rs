@@ -176,7 +176,7 @@ impl<'a> Alternatives<'a> {
         {
             let reason = test.reason.as_deref().unwrap_or_default();
             let message = format!("The earlier work counts until the newest is graded: {reason}");
-            return Some(Flag { message, concern: Concern::Held });
+            return Some(Flag::new(message, Concern::Held));
         }
         if entry.is_confirmed || is_later_upload(self.current, row, part) {
             return None;
@@ -198,7 +198,7 @@ impl<'a> Alternatives<'a> {
         if gain > MIN_DIFFERENCE {
             message += &format!(" The total would rise by {}.", format_points(gain));
         }
-        Some(Flag { message, concern: Concern::Lower })
+        Some(Flag::new(message, Concern::Lower))
     }
 }
 

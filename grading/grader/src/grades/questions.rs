@@ -93,7 +93,7 @@ impl Gradebook {
                     ["grade", "zero"].map(|verdict| format!("settle {id} {verdict}{options}"))
                 }
                 Concern::Time { .. } => [format!("{choose} COMMIT --time TIME"), choose],
-                Concern::Version | Concern::Solution(_) => [format!("{choose} COMMIT"), choose],
+                _ => [format!("{choose} COMMIT"), choose],
             };
             let mut message = format!("{}: {}", parts.join(", "), flag.message);
             if flag.concern == Concern::Version {

@@ -165,7 +165,7 @@ impl Releases {
                  it earns {} points.",
                 format_points(points)
             );
-            let flag = Flag { message, concern: Concern::Match };
+            let flag = Flag::new(message, Concern::Match);
             row.member.flags.entry(part.clone()).or_default().push(flag);
         }
     }

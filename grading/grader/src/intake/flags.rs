@@ -3,6 +3,7 @@
 //!
 //! A flag never changes points. Staff decide, with `cargo grade choose`.
 
+use super::submission::SubmissionTime;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
@@ -17,6 +18,9 @@ pub struct Flag {
     pub message: String,
     /// What may be wrong.
     pub concern: Concern,
+    /// The commits that staff may choose instead, each with the time that would count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub commits: Vec<SubmissionTime>,
 }
 
 /// What a flag casts doubt on.
@@ -44,9 +48,25 @@ pub enum Concern {
     Held,
     /// Points depend on the date of this commit, which is before a fetch that lacked it.
     Backdated(String),
+    /// An upload without a student may be this student's.
+    Owner,
+    /// Two sources contradict each other about the time.
+    Lateness {
+        /// The time that does not count; `None` if it is only known to be after the deadline.
+        other: Option<Timestamp>,
+    },
+    /// An earlier upload has no time, and may have been on time.
+    Untimed,
+    /// More lines of work were merged than are graded for this part.
+    Lines(String),
 }
 
 impl Flag {
+    /// Creates a flag that offers no commits.
+    pub fn new(message: String, concern: Concern) -> Flag {
+        Flag { message, concern, commits: Vec::new() }
+    }
+
     /// Whether earlier commits may exist that cannot be read.
     pub(crate) fn is_about_missing_history(&self) -> bool {
         matches!(self.concern, Concern::Time { claimed: None, .. })
@@ -71,11 +91,11 @@ impl Flag {
     }
 
     pub(super) fn version(message: String) -> Flag {
-        Flag { message, concern: Concern::Version }
+        Flag::new(message, Concern::Version)
     }
 
     pub(super) fn time(message: String, claimed: Option<Timestamp>, recorded: Timestamp) -> Flag {
-        Flag { message, concern: Concern::Time { claimed, recorded } }
+        Flag::new(message, Concern::Time { claimed, recorded })
     }
 }
 

@@ -5,7 +5,7 @@ use super::index::People;
 use super::notes::Notes;
 use super::person::Person;
 use super::{sharing, submitters};
-use crate::intake::{Identity, Platform, Submission};
+use crate::intake::{Flag, Identity, Platform, Submission};
 use crate::say::some_of;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +24,8 @@ pub struct MatchedClass {
     pub notes: Vec<String>,
     /// What these notes and those of the lists leave out in a large class.
     pub details: Vec<String>,
+    /// What staff must decide in every part of this run, by the student's ID.
+    pub flags: BTreeMap<String, Vec<Flag>>,
 }
 
 /// A student and their submission.

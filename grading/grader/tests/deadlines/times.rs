@@ -113,7 +113,7 @@ fn the_dry_run_shows_times_deadlines_and_late_days() {
 
 #[test]
 fn the_dry_run_asks_only_what_is_undecided() {
-    let flag = |message: &str| Flag { message: message.to_owned(), concern: Concern::Version };
+    let flag = |message: &str| Flag::new(message.to_owned(), Concern::Version);
     let mut contents = Fixture::with_files(&[("ana/election.rs", CODE)]).find();
     contents.submissions[0].flags = vec![flag("Shallow clone."), flag("Newer branch.")];
     let (_folder, store) = crate::grades::store(&[]);
