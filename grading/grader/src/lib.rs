@@ -13,6 +13,7 @@
 //! - `cli` parses the command line
 //! - `commands` executes the commands that grade a class
 //! - `interview` and `exam` ask students about their own code
+//! - `dispatch` calls the code of each command
 //!
 //! Invariants: in a final run, and always in labs 2 and 4, the process that judges a submission
 //! contains no student code. Code that could access the results is held for review. If the kit or
@@ -28,6 +29,7 @@ pub mod commands;
 pub mod comparison;
 pub mod delivery;
 mod disk;
+pub mod dispatch;
 pub mod exam;
 pub mod grades;
 pub mod intake;

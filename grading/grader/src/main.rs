@@ -1,14 +1,8 @@
 //! `cargo grade`.
 
 use clap::Parser;
-use grader::cli::{Cli, Command};
-use grader::commands::{
-    adjust, archive, checkout, choose, class, clone, diff, doctor, example, locked, publish,
-    release, settle, show,
-};
-use grader::grades::lock::Lock;
-use grader::grades::store::Store;
-use grader::{delivery, exam, interview, selftest};
+use grader::cli::Cli;
+use grader::commands::locked;
 use labs::error::CliError;
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -26,33 +20,7 @@ fn main() -> ExitCode {
         return finish(locked::main(program));
     }
 
-    // A command that creates the grades folder locks it then.
-    let command = Cli::parse().command;
-    let store = command.exclusive_folder().and_then(|folder| Store::open(folder).ok());
-    let _lock = store.map(|store| Lock::acquire(&store.path));
-
-    let result = match command {
-        Command::Example(arguments) => example::main(&arguments),
-        Command::Clone(arguments) => clone::main(&arguments),
-        Command::Run(arguments) => class::main(&arguments),
-        Command::Show(arguments) => show::main(&arguments),
-        Command::Checkout(arguments) => checkout::main(&arguments),
-        Command::Rerun(arguments) => class::rerun(&arguments),
-        Command::Adjust(arguments) => adjust::main(&arguments),
-        Command::Settle(arguments) => settle::main(&arguments),
-        Command::Choose(arguments) => choose::main(&arguments),
-        Command::Release(arguments) => release::main(&arguments),
-        Command::Diff(arguments) => diff::main(&arguments),
-        Command::Archive(arguments) => archive::main(&arguments),
-        Command::Rehearse(arguments) => archive::rehearse(&arguments),
-        Command::Publish(arguments) => publish::main(&arguments),
-        Command::Exam(arguments) => exam::main(&arguments),
-        Command::Interview(arguments) => interview::main(&arguments),
-        Command::Doctor => Ok(doctor::main()),
-        Command::Selftest(arguments) => selftest::main(&arguments),
-        Command::Delivery(command) => delivery::main(&command),
-    };
-    finish(result)
+    finish(grader::dispatch::run(Cli::parse().command))
 }
 
 fn finish(result: Result<ExitCode, CliError>) -> ExitCode {

@@ -58,6 +58,7 @@ fn course() -> (TempDir, Kit) {
     let student_files = StudentFiles::parse(&parts).expect("the list is valid");
     let version = "k".to_owned();
     let kit = Kit {
+        stand_in: None,
         root,
         course: None,
         secret_tests: Vec::new(),

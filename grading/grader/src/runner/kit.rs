@@ -9,6 +9,7 @@ use crate::comparison::Solution;
 use crate::grades::record::is_selected;
 use crate::grades::released::Releases;
 use crate::grades::store::Store;
+use crate::runner::stand_in::StandIn;
 use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -21,6 +22,7 @@ use starter::Handout;
 use starter::course::secret::{self, SecretTest};
 use starter::course::{self, Course, Rubric};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 /// The folder that holds the pregenerated starter in a bundle (`cargo grade bundle`). A bundle has
 /// no solution to generate a starter from.
@@ -43,6 +45,9 @@ const TOOL_PATHS: &[&str] = &[
     "labs/src/targets/",
 ];
 
+/// The kit that a test has chosen for all commands of its process. The program never sets it.
+pub static PRELOADED: OnceLock<Kit> = OnceLock::new();
+
 /// A course's kit.
 #[derive(Clone, Debug)]
 pub struct Kit {
@@ -62,6 +67,8 @@ pub struct Kit {
     pub reference: Files,
     /// A hash of everything that affects a run, except student code.
     pub version: String,
+    /// `None`, except in the grader's own tests.
+    pub stand_in: Option<&'static StandIn>,
 }
 
 impl Kit {
@@ -70,7 +77,10 @@ impl Kit {
     /// # Errors
     /// Returns an error if this is not a course tree or the tree is damaged.
     pub fn discover() -> Result<Kit, CliError> {
-        Kit::load(&Workspace::current()?.root)
+        match PRELOADED.get() {
+            Some(kit) => Ok(kit.clone()),
+            None => Kit::load(&Workspace::current()?.root),
+        }
     }
 
     /// Loads the kit of the course at `root`.
@@ -102,7 +112,17 @@ impl Kit {
 
         let version = version(root, &starter, &cores, &secret_tests)?;
         let root = root.to_owned();
-        Ok(Kit { root, course, secret_tests, starter, cores, student_files, reference, version })
+        Ok(Kit {
+            root,
+            course,
+            secret_tests,
+            starter,
+            cores,
+            student_files,
+            reference,
+            version,
+            stand_in: None,
+        })
     }
 
     /// Returns the kit without the course's rules and secret tests.

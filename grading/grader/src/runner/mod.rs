@@ -14,6 +14,7 @@ pub mod prepared;
 pub(crate) mod python;
 pub mod seeds;
 pub mod session;
+pub mod stand_in;
 pub mod submission;
 pub mod test_runner;
 pub mod time_budget;

@@ -103,7 +103,7 @@ impl KitArtifacts {
         parts: &[String],
     ) -> Result<KitArtifacts, CliError> {
         let folder = kit.root.join(KITS_DIR).join(&kit.version);
-        let judges = judges_of_parts(kit, parts);
+        let judges = if kit.stand_in.is_some() { Vec::new() } else { judges_of_parts(kit, parts) };
         let mut listed_tests = KitArtifacts::stored_tests(kit);
         listed_tests.retain(|test| !judges.contains(&judge_of_part(kit, &test.part)));
         for judge in judges {
@@ -132,6 +132,9 @@ impl KitArtifacts {
     /// Returns the tests in course order, from the copy of the judges' lists that
     /// `cargo kit book --tables` stores. This works before anything is built.
     pub fn stored_tests(kit: &Kit) -> Vec<Listed> {
+        if let Some(stand_in) = kit.stand_in {
+            return stand_in.tests.clone();
+        }
         let position = |test: &Listed| kit.student_files.position(&test.part).ok();
         let lines = include_str!("scenarios.jsonl").lines();
         let mut tests: Vec<Listed> =

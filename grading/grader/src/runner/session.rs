@@ -59,6 +59,9 @@ impl Options {
     pub fn check(&self, kit: &Kit) -> Result<(Vec<String>, Sandbox), CliError> {
         let parts = kit.select_parts(&self.parts)?;
         kit.check_solved(self.solved.as_deref())?;
+        if let Some(stand_in) = kit.stand_in {
+            return Ok((parts, stand_in.sandbox.clone()));
+        }
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
                 "cannot run students' programs in a sandbox on this machine: {error:#}. Run `cargo \
@@ -164,7 +167,12 @@ impl PreparedKit {
         bar.enable_steady_tick(Duration::from_millis(500));
         crate::say::log_progress(&bar);
 
-        let workshop = Workshop::acquire(&kit.root, &sandbox)?;
+        let workshop = match kit.stand_in {
+            Some(stand_in) => {
+                Workshop::acquire_with(&kit.root, &sandbox, stand_in.toolchain.clone())?
+            }
+            None => Workshop::acquire(&kit.root, &sandbox)?,
+        };
         let artifacts = KitArtifacts::for_parts(&kit, &workshop, &parts)?;
         Ok(PreparedKit {
             kit,

@@ -219,6 +219,12 @@ impl Grader {
             }
             return Ok(held);
         }
+        if let Some(stand_in) = self.kit.stand_in {
+            return Ok(tests
+                .iter()
+                .map(|test| (stand_in.judge)(test, &submission.files))
+                .collect());
+        }
 
         // The Rust code of a submission in Python is built in the guided style.
         let mut files = submission.files.clone();

@@ -187,7 +187,14 @@ impl Workshop {
     /// # Errors
     /// Returns an error if it cannot be created.
     pub fn acquire(root: &Path, sandbox: &Sandbox) -> Result<Workshop, CliError> {
-        let toolchain = Toolchain::find(root)?;
+        Workshop::acquire_with(root, sandbox, Toolchain::find(root)?)
+    }
+
+    pub(super) fn acquire_with(
+        root: &Path,
+        sandbox: &Sandbox,
+        toolchain: Toolchain,
+    ) -> Result<Workshop, CliError> {
         let mut number = 1;
         loop {
             let folder = root.join(WORKSHOPS_DIR).join(number.to_string());
