@@ -33,17 +33,16 @@ pub(super) fn check_superseded(
     student_files: &StudentFiles,
 ) -> Option<Flag> {
     let used = names::display_name(&submission.platform_name);
-    for upload in submission.superseded.iter().rev() {
-        let earlier = Submission { pieces: upload.pieces.clone(), ..submission.clone() };
-        let earlier = extract(&earlier, student_files);
-        let name = names::display_name(&upload.name);
+    for upload in submission.earlier.iter().rev() {
+        let earlier = extract(upload, student_files);
+        let name = names::display_name(&upload.platform_name);
         if let Some(files) = graded.list_lacking(&earlier) {
             return Some(Flag::version(format!(
                 "{used} was graded, but lacks lab files that {name} has: {files}."
             )));
         }
         let differs = earlier.files.iter().any(|(file, bytes)| graded.files[file] != *bytes);
-        if differs && !upload.is_known_older {
+        if differs && !upload.is_known_earlier(submission) {
             return Some(Flag::version(format!(
                 "{used} was graded, but {name} has other code, and may be newer."
             )));

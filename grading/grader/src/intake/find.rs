@@ -7,13 +7,12 @@
 use super::class_entries::{
     self, Entry, disk_path, is_archive, is_auxiliary, is_metadata, is_repository,
 };
+use super::format::Format;
 use super::ids::{self, KnownNames};
 use super::input::Origin;
 use super::names::{self, Ids};
 use super::platforms::{self, Affixes, ParsedName};
-use super::submission::{
-    Identity, Location, Piece, Platform, Submission, SupersededUpload, TimeSource,
-};
+use super::submission::{Identity, Location, Piece, Platform, Submission, TimeSource};
 use super::{archives, folder, gradescope, layout, repository};
 use crate::naming::normalize;
 use anyhow::{Context, anyhow, bail};
@@ -24,12 +23,35 @@ use std::path::Path;
 use std::time::SystemTime;
 
 /// The contents of a class folder or archive.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct ClassContents {
+    /// How the names were read.
+    pub format: Format,
     /// The submissions, by ID.
     pub submissions: Vec<Submission>,
     /// Notes about entries that were ignored, and about guesses made from their names.
     pub notes: Vec<String>,
+}
+
+/// How to read a download.
+#[derive(Clone, Default)]
+pub struct Reading {
+    /// How its names are read.
+    pub format: Format,
+    /// The IDs that earlier runs have given.
+    pub known: KnownNames,
+    /// The names of the top-level entries to leave out.
+    pub skip: Vec<String>,
+}
+
+/// The error for a folder or archive that can be read, but has no submissions.
+#[derive(Debug)]
+pub struct NoSubmissions(String);
+
+impl std::fmt::Display for NoSubmissions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
 }
 
 /// Finds the submissions in a class folder or archive.
@@ -45,11 +67,20 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
 /// # Errors
 /// Returns an error if the class cannot be read or contains no submission.
 pub fn find_again(class: &Path, known: &KnownNames) -> anyhow::Result<ClassContents> {
+    read(class, &Reading { known: known.clone(), ..Reading::default() })
+}
+
+/// Finds the submissions in a download.
+///
+/// # Errors
+/// Returns an error if it cannot be read, or has [`NoSubmissions`].
+pub fn read(class: &Path, reading: &Reading) -> anyhow::Result<ClassContents> {
+    let known = &reading.known;
     let display_path = class.display();
     let io_error = |error: io::Error| anyhow!("cannot read {display_path}: {error}");
     let mut notes = Vec::new();
     let is_folder = std::fs::metadata(class).map_err(io_error)?.is_dir();
-    let entries = if is_folder {
+    let mut entries = if is_folder {
         class_entries::in_folder(class, &mut notes).map_err(io_error)?
     } else {
         class_entries::in_archive(class, Origin::Instructor)?.with_context(|| {
@@ -59,19 +90,20 @@ pub fn find_again(class: &Path, known: &KnownNames) -> anyhow::Result<ClassConte
             )
         })?
     };
+    entries.retain(|entry| !reading.skip.contains(&entry.name));
     let Some(entries) = layout::find_students(entries, &mut notes) else {
         let mut submissions = vec![Submission::from_path(class)];
         ids::assign(&mut submissions, known);
-        return Ok(ClassContents { submissions, notes });
+        return Ok(ClassContents { format: Format::Detect, submissions, notes });
     };
 
     let mut contents = collect_submissions(class, entries, known, notes);
     if contents.submissions.is_empty() {
         let first_note = contents.notes.first().map(|note| format!(" {note}")).unwrap_or_default();
-        bail!(
+        bail!(NoSubmissions(format!(
             "no submissions found in {display_path}. It must contain a folder, an archive or a \
              repository for each student.{first_note}"
-        );
+        )));
     }
     contents.submissions.sort_by(|left, right| left.id.cmp(&right.id));
     contents.notes.extend(empty_submodules_note(class, &contents.submissions));
@@ -103,7 +135,8 @@ impl Submission {
                 location: Location::Disk(path.to_owned()),
                 upload: None,
             }],
-            superseded: Vec::new(),
+            commit: None,
+            earlier: Vec::new(),
         }
     }
 }
@@ -158,7 +191,7 @@ fn collect_submissions(
             names::list(&missing_folders)
         ));
     }
-    ClassContents { submissions, notes }
+    ClassContents { format: Format::Detect, submissions, notes }
 }
 
 /// Says that a part of the names was taken for the assignment's name.
@@ -327,18 +360,26 @@ fn latest_submission(
         (parsed.local_time, parsed.number, modified_time(entry), entry.name.clone())
     });
 
-    // Separate the last entry, and those that were uploaded with it, from the earlier ones.
-    let last_entry = entries.last().expect("every student has at least one entry");
+    // Take out the last entry and those that were uploaded with it, until none are left.
+    let mut uploads = Vec::new();
+    while let Some(last) = entries.pop() {
+        let is_together = |other: &mut ParsedEntry| is_same_upload(&other.parsed, &last.parsed);
+        let mut together = Vec::from_iter(entries.extract_if(.., is_together));
+        together.push(last);
+        uploads.insert(0, upload(class, together, notes));
+    }
+
+    let mut latest = uploads.pop().expect("every student has at least one entry");
+    latest.earlier = uploads;
+    notes.extend(superseded_note(&latest));
+    latest
+}
+
+/// Builds a submission from entries that were uploaded together.
+fn upload(class: &Path, latest: Vec<ParsedEntry>, notes: &mut Vec<String>) -> Submission {
+    let last_entry = latest.last().expect("an upload has at least one entry");
     let last = last_entry.parsed.clone();
     let last_name = last_entry.entry.name.clone();
-    let (latest, earlier): (Vec<_>, Vec<_>) =
-        entries.into_iter().partition(|ParsedEntry { parsed, entry }| {
-            is_same_upload(parsed, &last) || entry.name == last_name
-        });
-    let superseded: Vec<_> = earlier.into_iter().map(|entry| supersede(entry, &last)).collect();
-    if !superseded.is_empty() {
-        notes.push(superseded_note(&last_name, &superseded));
-    }
     if last.platform == Platform::Canvas {
         notes.extend(combined_note(&latest));
     }
@@ -352,7 +393,9 @@ fn latest_submission(
     };
 
     // With a folder, there is no way to tell which file was submitted last, so use no number (0).
-    let number = if latest.iter().any(|ParsedEntry { entry, .. }| entry.is_folder) {
+    let number = if last.platform == Platform::Canvas
+        && latest.iter().any(|ParsedEntry { entry, .. }| entry.is_folder)
+    {
         0
     } else {
         last.number
@@ -372,7 +415,8 @@ fn latest_submission(
         flags: Vec::new(),
         platform_name: last_name,
         pieces: latest.into_iter().flat_map(into_pieces).collect(),
-        superseded,
+        commit: None,
+        earlier: Vec::new(),
     };
     submission.set_zone(&TimeZone::system());
     submission
@@ -388,17 +432,6 @@ fn into_pieces(ParsedEntry { parsed, mut entry }: ParsedEntry) -> Vec<Piece> {
         }
     }
     entry.pieces
-}
-
-fn supersede(earlier: ParsedEntry, last: &ParsedName) -> SupersededUpload {
-    let ParsedName { local_time, number, .. } = earlier.parsed;
-    let is_known_older = (local_time.is_some() && local_time < last.local_time)
-        || (1..last.number).contains(&number);
-    SupersededUpload {
-        name: earlier.entry.name.clone(),
-        is_known_older,
-        pieces: into_pieces(earlier),
-    }
 }
 
 /// Says that several archives or folders were taken for one student's. Canvas's pattern also fits
@@ -434,19 +467,23 @@ fn is_same_upload(parsed: &ParsedName, last: &ParsedName) -> bool {
     }
 }
 
-/// Says that the `earlier` entries are ignored, and whether their order is a guess.
-fn superseded_note(last_name: &str, earlier: &[SupersededUpload]) -> String {
-    let caveat = if earlier.iter().all(|upload| upload.is_known_older) {
+/// Says that the earlier uploads without a time are ignored, and whether their order is a guess.
+fn superseded_note(latest: &Submission) -> Option<String> {
+    let earlier = Vec::from_iter(latest.earlier.iter().filter(|old| old.submitted_at.is_none()));
+    if earlier.is_empty() {
+        return None;
+    }
+    let caveat = if earlier.iter().all(|upload| upload.is_known_earlier(latest)) {
         ""
     } else {
         " That is judged by the files' dates and names, so delete the others if it is wrong."
     };
-    let earlier = earlier.iter().map(|upload| names::display_name(&upload.name)).collect();
-    format!(
+    let earlier = earlier.iter().map(|upload| names::display_name(&upload.platform_name)).collect();
+    Some(format!(
         "{} was used because it is newer than {}.{caveat}",
-        names::display_name(last_name),
+        names::display_name(&latest.platform_name),
         names::list(&earlier)
-    )
+    ))
 }
 
 /// Returns a note about the class's submodules that have not been cloned.

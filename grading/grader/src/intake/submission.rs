@@ -38,20 +38,13 @@ pub struct Submission {
     /// What staff should decide, once the submission has been [inspected](Submission::inspect).
     pub flags: Vec<Flag>,
     /// The platform's name for the submission, or for its last file.
-    pub(super) platform_name: String,
+    pub(crate) platform_name: String,
     /// The files and folders, in submission order where known.
     pub(super) pieces: Vec<Piece>,
-    /// The same student's entries in the class that are not graded, oldest first.
-    pub(super) superseded: Vec<SupersededUpload>,
-}
-
-/// A file or folder in the class that a later one replaces.
-#[derive(Clone)]
-pub(super) struct SupersededUpload {
-    pub(super) name: String,
-    pub(super) pieces: Vec<Piece>,
-    /// Whether the platform says that it is older. Otherwise, that is a guess.
-    pub(super) is_known_older: bool,
+    /// The revision that was handed in, if this is a repository; `None` for its last commit.
+    pub commit: Option<String>,
+    /// The other uploads of the same student or team, oldest first.
+    pub earlier: Vec<Submission>,
 }
 
 /// Where the time of a submission comes from.
@@ -179,6 +172,17 @@ impl Submission {
         Some(SubmissionTime { time: self.submitted_at?, source: self.time_source, commit: None })
     }
 
+    /// Returns whether the times, or else the platform's numbers, show that this came first.
+    pub(crate) fn is_known_earlier(&self, other: &Submission) -> bool {
+        // Only Canvas numbers the uploads of all students together.
+        let has_same_numbering =
+            self.platform == Platform::Canvas || self.submitters == other.submitters;
+        match (self.submitted_at, other.submitted_at) {
+            (Some(time), Some(other_time)) if time != other_time => time < other_time,
+            _ => has_same_numbering && (1..other.number).contains(&self.number),
+        }
+    }
+
     /// Replaces the time.
     pub fn set_time(&mut self, time: Timestamp, source: TimeSource) {
         self.submitted_at = Some(time);
@@ -191,6 +195,9 @@ impl Submission {
     ///
     /// Returns whether the submission has such a timestamp.
     pub fn set_zone(&mut self, zone: &TimeZone) -> bool {
+        for upload in &mut self.earlier {
+            upload.set_zone(zone);
+        }
         let Some(local) = self.local_time else { return false };
         self.submitted_at = local.to_zoned_datetime(zone.clone()).ok().map(|time| time.timestamp());
         self.submitted_at.is_some()

@@ -120,7 +120,7 @@ fn choose<'a>(
     // The newest counts if the order is certain. Otherwise, prefer the student's own.
     let id = &newest.id;
     let mut chosen = newest;
-    let reason = if others.iter().all(|other| is_known_earlier(other.submission, newest)) {
+    let reason = if others.iter().all(|other| other.submission.is_known_earlier(newest)) {
         format!("{id} was submitted last, so it counts")
     } else {
         if let Some(own) = candidates.iter().rfind(|candidate| candidate.is_own) {
@@ -148,14 +148,6 @@ fn choose<'a>(
         notes.push(note);
     }
     Some(chosen)
-}
-
-/// Returns whether the times, or else the platform's numbers, show that a submission came first.
-fn is_known_earlier(submission: &Submission, newest: &Submission) -> bool {
-    match (submission.submitted_at, newest.submitted_at) {
-        (Some(time), Some(newest_time)) => time < newest_time,
-        _ => 0 < submission.number && submission.number < newest.number,
-    }
 }
 
 /// Names the students without a submission, and the submissions without a student.

@@ -246,7 +246,7 @@ fn notes_stay_short_for_600_students_and_the_dry_run_has_the_rest() {
     let matches = run(&list, None, &submissions);
     let times = Times::parse(&times, &TimeZone::UTC).expect("it is valid");
     let time_notes = times.apply(&mut submissions, &matches);
-    let contents = ClassContents { submissions, notes: Vec::new() };
+    let contents = ClassContents { submissions, ..ClassContents::default() };
     let table = dry_run::table(
         &contents,
         &matches,
