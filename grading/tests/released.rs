@@ -7,17 +7,12 @@ use labs::student_files::{PATH, StudentFiles};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    // The table of releases has the commit in its first column.
-    let rows =
-        include_str!("../../COMPATIBILITY.md").lines().filter_map(|line| line.strip_prefix("| `"));
-    let commits = rows.filter_map(|row| Some(row.split_once('`')?.0));
-    let releases: Vec<&str> =
-        commits.filter(|commit| commit.chars().all(|digit| digit.is_ascii_hexdigit())).collect();
+    let releases = testkit::releases_since("0.1.0");
     assert!(releases.len() >= 4, "COMPATIBILITY.md lists only these releases: {releases:?}");
-    let test_for = |release: &'static str| -> testkit::Test {
+    let test_for = |release: String| -> testkit::Test {
         (
             format!("the_solution_and_traces_of_{release}_are_accepted"),
-            Box::new(move || assert_accepted(release)),
+            Box::new(move || assert_accepted(&release)),
         )
     };
     testkit::run(releases.into_iter().map(test_for).collect())

@@ -27,8 +27,8 @@ fn tests(part: &str, chapter: &str) -> Vec<Listed> {
 
 pub(crate) fn a_released_class_keeps_its_tests_and_points() {
     testkit::program("git");
-    for release in ["d487ff12", "7ad07852", "8675392e"] {
-        assert_tests_and_points_are_kept(release);
+    for release in testkit::releases_since("0.2.0") {
+        assert_tests_and_points_are_kept(&release);
     }
 }
 

@@ -42,6 +42,17 @@ pub fn sweep_step() -> usize {
     if std::env::var_os("RAFTLAB_SWEEPS").is_some_and(|value| value == "full") { 1 } else { 5 }
 }
 
+/// Returns the commits of this version and of the later releases, from the table in
+/// `COMPATIBILITY.md`.
+pub fn releases_since(version: &str) -> Vec<String> {
+    let page = std::fs::read_to_string(workspace_root().join("COMPATIBILITY.md"));
+    let page = page.expect("the page is readable");
+    let rows = page.lines().skip_while(|line| !line.contains(&format!("` | {version} |")));
+    let commits = Vec::from_iter(rows.map_while(|row| row.split('`').nth(1).map(str::to_owned)));
+    assert!(!commits.is_empty(), "COMPATIBILITY.md lists no release {version}");
+    commits
+}
+
 /// A missing prerequisite. It unwinds the test like a panic.
 struct Missing(String);
 
