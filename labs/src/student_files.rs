@@ -22,6 +22,8 @@ pub const PYTHON_DIR: &str = "raft/src/python/";
 pub const PYTHON_CORE: &str = "raft/src/python/raft.py";
 /// The start of a line with a [hidden](hide_settings) setting.
 const HIDDEN_SETTING: &str = "#setting ";
+/// The same for `builds-on`. Kits 0.5.0 and 0.6.0 read [`HIDDEN_SETTING`], and would refuse it.
+const HIDDEN_DEPENDENCY: &str = "#dependency ";
 
 /// The list of student files.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -43,9 +45,11 @@ pub struct StudentFiles {
 pub struct Part {
     /// The name, for example `lab2a`.
     pub lab: String,
+    /// The earlier parts that it needs directly; `None` in the lists of 0.6.0 and earlier.
+    pub builds_on: Option<Vec<String>>,
     /// The paths of the files, relative to the workspace root.
     pub files: Vec<String>,
-    /// Whether it is graded only on request. No other lab builds on it.
+    /// Whether it is graded only on request. By default, no other lab builds on it.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub optional: bool,
     /// Whether it is outside the sequence of the other labs.
@@ -95,10 +99,14 @@ pub fn project_of_file(file: &str) -> Option<&str> {
 /// starter's list, and refuses settings that it does not know, so they look like comments there.
 pub fn hide_settings(list: &str) -> String {
     let mut text = String::new();
+    let mut is_in_array = false;
     for line in list.split_inclusive('\n') {
         let key = line.split('=').next().unwrap_or_default().trim();
         if ["optional", "standalone", "apart", "scripts-for", "real-disk"].contains(&key) {
             text += HIDDEN_SETTING;
+        } else if key == "builds-on" || is_in_array {
+            text += HIDDEN_DEPENDENCY;
+            is_in_array = !line.split('#').next().unwrap_or_default().contains(']');
         }
         text += line;
     }
@@ -116,6 +124,7 @@ impl StudentFiles {
     /// Parses the list.
     pub fn parse(text: &str) -> anyhow::Result<StudentFiles> {
         let text = text.replace(&format!("\n{HIDDEN_SETTING}"), "\n");
+        let text = text.replace(&format!("\n{HIDDEN_DEPENDENCY}"), "\n");
         let list: StudentFiles = toml_edit::de::from_str(&text)
             .map_err(|error| anyhow!("{PATH}: {}", error.to_string().trim_end()))?;
         let parts: Vec<&Part> = list.all().collect();
@@ -142,7 +151,23 @@ impl StudentFiles {
                 }
             }
         }
+        list.check_dependencies()?;
         Ok(list)
+    }
+
+    /// Rules out typos and cycles. A starter may leave out a part that another builds on.
+    fn check_dependencies(&self) -> anyhow::Result<()> {
+        for (index, part) in self.parts.iter().enumerate() {
+            for name in part.builds_on.iter().flatten() {
+                if !self.parts[..index].iter().chain(&self.later).any(|other| other.lab == *name) {
+                    bail!(
+                        "{PATH}: {} cannot build on `{name}`: expected a part that is listed above it",
+                        part.lab
+                    );
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns the list for the open style, with [`OWN_CORE`] instead of the files of the Raft

@@ -443,6 +443,21 @@ fn each_part_needs_the_files_of_its_prerequisites() {
     );
 }
 
+#[test]
+fn declarations_differ_from_the_default_only_in_lab_4() {
+    let declared = kit().student_files.clone();
+    let text = include_str!("../../../labs/student-files.toml").replace("builds-on", "#");
+    let undeclared = labs::student_files::StudentFiles::parse(&text).expect("the list is valid");
+    for lab in declared.parts.iter().map(|part| &part.lab).filter(|lab| lab.starts_with("lab")) {
+        let mut expected = undeclared.required_files(lab);
+        if lab.starts_with("lab4") {
+            expected.retain(|file| *file != "raft/src/core/read.rs");
+        }
+        assert_eq!(declared.required_files(lab), expected, "{lab}");
+        assert_eq!(declared.prerequisites(lab), undeclared.prerequisites(lab), "{lab}");
+    }
+}
+
 /// A student-designed core is used only for the submission that contains it.
 #[test]
 fn custom_core_replaces_the_guided_core() {

@@ -38,8 +38,19 @@ impl StudentFiles {
     }
 
     /// Returns the files needed by this part's tests: the part's own files and those of the earlier
-    /// parts it depends on. The optional labs do not depend on each other.
+    /// parts it builds on.
     pub fn required_files(&self, lab: &str) -> Vec<&str> {
+        let Some(part) = self.part(lab) else { return Vec::new() };
+        let mut required = BTreeSet::from_iter(files_of_part(part));
+        match &part.builds_on {
+            Some(parts) => required.extend(parts.iter().flat_map(|lab| self.required_files(lab))),
+            None => required.extend(self.default_files(lab)),
+        }
+        Vec::from_iter(required)
+    }
+
+    /// Returns the files that a part without `builds-on` needs, as in 0.6.0 and earlier.
+    fn default_files(&self, lab: &str) -> Vec<&str> {
         let Ok(position) = self.position(lab) else { return Vec::new() };
 
         // Take the files of the parts up to this one, except those of other optional labs.
@@ -55,9 +66,6 @@ impl StudentFiles {
             required.retain(|file| file.starts_with(RAFT_DIR));
         }
         required.retain(|file| project_of_file(file) == self.project_of(lab));
-
-        required.sort_unstable();
-        required.dedup();
         required
     }
 
@@ -69,11 +77,17 @@ impl StudentFiles {
 
     /// Returns the earlier parts that must be complete for this part's tests to pass.
     pub fn prerequisites(&self, lab: &str) -> Vec<&str> {
-        let required = self.required_files(lab);
         let earlier = self.parts.iter().take_while(|part| part.lab != lab);
-        let needed =
-            earlier.filter(|part| files_of_part(part).all(|file| required.contains(&file)));
-        needed.map(|part| part.lab.as_str()).collect()
+        earlier.filter(|part| self.builds_on(lab, part)).map(|part| part.lab.as_str()).collect()
+    }
+
+    fn builds_on(&self, lab: &str, earlier: &Part) -> bool {
+        match self.part(lab).and_then(|part| part.builds_on.as_ref()) {
+            Some(parts) => {
+                parts.iter().any(|lab| *lab == earlier.lab || self.builds_on(lab, earlier))
+            }
+            None => files_of_part(earlier).all(|file| self.default_files(lab).contains(&file)),
+        }
     }
 
     /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no

@@ -100,6 +100,41 @@ fn released_upgrade_commands_can_read_the_list() {
     assert_eq!(list, StudentFiles::load(course_root()).expect("the list is valid"));
 }
 
+/// The `upgrade` commands of 0.5.0 and 0.6.0 read hidden settings, and refuse unknown ones.
+#[test]
+fn dependencies_are_hidden_from_released_kits() {
+    // A starter with some of the parts has a rewritten list, with arrays on several lines.
+    for through in [None, Some("lab3a")] {
+        let text = text(&starter(None, through, None), PATH);
+        let document: toml_edit::DocumentMut =
+            text.replace("\n#setting ", "\n").parse().expect("it is TOML");
+        let tables = document["part"].as_array_of_tables().expect("it has parts");
+        assert!(tables.iter().all(|table| !table.contains_key("builds-on")));
+        let list = StudentFiles::parse(&text).expect("the list is valid");
+        let builds_on = list.part("lab3a").and_then(|part| part.builds_on.clone());
+        assert_eq!(builds_on.expect("it is declared"), ["lab1", "lab2d"]);
+    }
+}
+
+#[test]
+fn a_part_builds_on_the_earlier_parts_that_it_declares() {
+    let list = |name: &str| {
+        StudentFiles::parse(&format!(
+            "part = [{{ lab = 'a', files = ['a.rs'], optional = true }},
+                     {{ lab = 'b', files = ['b.rs'] }},
+                     {{ lab = 'c', files = ['c.rs'], builds-on = ['{name}'] }},
+                     {{ lab = 'd', files = ['d.rs'], builds-on = ['c'] }}]"
+        ))
+    };
+    let valid = list("a").expect("the list is valid");
+    assert_eq!(valid.required_files("d"), ["a.rs", "c.rs", "d.rs"]);
+    assert_eq!(valid.prerequisites("d"), ["a", "c"]);
+    for name in ["c", "d", "typo"] {
+        let error = list(name).expect_err("the list is invalid").to_string();
+        assert!(error.contains(&format!("c cannot build on `{name}`")), "{error}");
+    }
+}
+
 #[test]
 fn a_block_that_would_not_be_withheld_is_an_error() {
     let region = "// region lab2b: append\nfn append() {}\n";
