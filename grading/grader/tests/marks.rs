@@ -109,3 +109,12 @@ fn one_invalid_line_stops_the_whole_import() {
         assert_eq!(totals(&store), [0.0; 3]);
     }
 }
+
+#[test]
+fn a_mark_for_another_address_is_refused() {
+    let (_folder, store) = class();
+    let (code, output) = import(&store, "email,points\ns02@math.example.org,1\n");
+    assert!(code == Some(2) && output.contains("unknown address `s02@math."), "{output}");
+    import(&store, "name,email,points\nBo Lee,s02@math.example.org,1\n");
+    assert_eq!(totals(&store), [0.0, 1.0, 0.0]);
+}

@@ -193,7 +193,16 @@ impl Lookup {
                 )));
             }
         }
-        self.only(id, &Vec::from_iter(candidates))
+        let position = self.only(id, &Vec::from_iter(candidates))?;
+        let student = self.members[position].person();
+        if person.shares_only_login(&student) {
+            return Err(CliError::usage(format!(
+                "unknown address `{email}`. If it is {}, write `{}`",
+                student.display_name(),
+                student.email
+            )));
+        }
+        Ok(position)
     }
 
     /// Returns the course ID of the only student who has this ID, login or submission.

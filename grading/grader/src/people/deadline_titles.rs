@@ -9,8 +9,7 @@
 //! | `extra slip days` | An addition to the budget |
 //! | `extra`, `date`, `days late` | Too vague to be read |
 
-use super::standing;
-use crate::naming::fuzzy_key;
+use super::{scope, standing};
 
 /// What a column holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,7 +110,7 @@ impl Title {
         };
 
         // A letter after the lab's number names a part, unless it begins the next word.
-        let mut after = rest.trim_start_matches(|ch: char| ch.is_ascii_digit());
+        let mut after = scope::skip_numbers(rest);
         if split_words(after).is_none() && after.starts_with(|ch: char| ch.is_ascii_lowercase()) {
             after = &after[1..];
         }
@@ -194,7 +193,7 @@ pub(super) struct Interpretation {
 /// Returns the lab that a title names, and what the column holds. `has_budget` is whether the
 /// course gives students late days.
 pub(super) fn interpret(title: &str, has_budget: bool) -> Option<Interpretation> {
-    let title = Title::parse(&fuzzy_key(title))?;
+    let title = Title::parse(&scope::key(title))?;
     if title.scope == "lab" {
         // The lab's number is missing.
         return None;
@@ -211,7 +210,7 @@ pub(super) fn is_about_deadlines(title: &str) -> bool {
 /// Returns whether a title that is not read may still be meant as an extension.
 pub(super) fn looks_relevant(title: &str) -> bool {
     // `Lab 2 date` may be one, but neither `Lab 2 total` nor `date of birth`.
-    if let Some(Title { words, .. }) = Title::parse(&fuzzy_key(title))
+    if let Some(Title { words, .. }) = Title::parse(&scope::key(title))
         && words.iter().any(|word| *word != Word::Filler)
     {
         return true;

@@ -6,7 +6,7 @@
 use super::cells::{clean, is_empty, parse_days};
 use super::deadline_titles::{Interpretation, Meaning, interpret, looks_relevant};
 use super::person::{Extension, Length, Person, covers};
-use super::standing;
+use super::{scope, standing};
 use crate::dates::{self, ParsedDate};
 use anyhow::{Context, bail};
 use csv::StringRecord;
@@ -28,6 +28,7 @@ pub(super) struct DeadlineColumns {
     zone: TimeZone,
     order: Option<dates::Order>,
     course_budget: u64,
+    course_parts: Vec<String>,
     /// What each column is read as, or that it is not read.
     pub(super) notes: Vec<String>,
 }
@@ -40,9 +41,9 @@ impl DeadlineColumns {
         rows: &[StringRecord],
         rubric: &Rubric,
     ) -> anyhow::Result<DeadlineColumns> {
-        standing::check_unique(titles)?;
+        standing::check_unique(titles, &rubric.parts)?;
         let mut columns: Vec<Column> = Vec::new();
-        let mut notes = Vec::new();
+        let mut notes = standing::unknown_labs(titles, rows, &rubric.parts);
         for (index, title) in titles.iter().map(clean).enumerate() {
             let Some(Interpretation { scope, meaning }) =
                 interpret(&title, rubric.late_days.is_some())
@@ -56,6 +57,7 @@ impl DeadlineColumns {
                 continue;
             };
 
+            let scope = scope::resolve(scope, &rubric.parts);
             let duplicate =
                 columns.iter().find(|other| other.scope == scope && other.meaning == meaning);
             if let Some(Column { title: other, .. }) = duplicate {
@@ -86,6 +88,7 @@ impl DeadlineColumns {
             zone: rubric.time_zone(),
             order,
             course_budget: rubric.late_days.unwrap_or(0),
+            course_parts: rubric.parts.clone(),
             notes,
         })
     }
@@ -100,7 +103,7 @@ impl DeadlineColumns {
                 );
             }
         }
-        person.standing.read(&self.titles, row)
+        person.standing.read(&self.titles, row, &self.course_parts)
     }
 
     fn read(&self, column: &Column, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
@@ -181,6 +184,9 @@ impl DeadlineColumns {
 impl Column {
     fn describe(&self, rubric: &Rubric) -> String {
         let Column { title, scope, .. } = self;
+        if let Some(note) = scope::unknown_note(title, scope, &rubric.parts) {
+            return note;
+        }
         let labs = if scope.is_empty() { "every lab" } else { scope };
         let zone = rubric.zone.as_deref().unwrap_or("this machine's time zone");
         let description = match self.meaning {

@@ -23,6 +23,7 @@ mod marks;
 mod notes;
 mod person;
 mod roles;
+mod scope;
 mod sharing;
 mod standing;
 mod submitters;

@@ -3,6 +3,7 @@
 //! Extensions, excuses and teams have a *scope*: a lab (`lab2`) or one of its parts (`lab2a`).
 
 use super::late::add_days;
+use crate::naming::{fuzzy_key, normalize};
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -44,6 +45,29 @@ impl Person {
     /// Returns the email address up to the `@`.
     pub(super) fn email_login(&self) -> &str {
         self.email.split('@').next().unwrap_or_default()
+    }
+
+    /// Returns whether two lists give the same name; `None` if one has none. Lists differ in the
+    /// order of names, and in whether they have middle names.
+    pub(crate) fn has_name_of(&self, other: &Person) -> Option<bool> {
+        let [own, theirs] = [self, other].map(|person| {
+            let words = person.name.split([' ', ',', '-']).map(fuzzy_key);
+            BTreeSet::from_iter(words.filter(|word| !word.is_empty()))
+        });
+        let has_both = !own.is_empty() && !theirs.is_empty();
+        has_both.then(|| own.is_subset(&theirs) || theirs.is_subset(&own))
+    }
+
+    /// Returns whether only the start of this person's address links them to `other`. Without an
+    /// ID or the same name, `li@a.edu` is not `li@b.edu`.
+    pub(crate) fn shares_only_login(&self, other: &Person) -> bool {
+        let has_own_id = self.id != self.email_login() || !self.other_ids.is_empty();
+        let has_addresses = !self.email.is_empty() && !other.email.is_empty();
+        has_addresses
+            && normalize(&self.email) != normalize(&other.email)
+            && normalize(self.email_login()) == normalize(other.email_login())
+            && !has_own_id
+            && self.has_name_of(other) != Some(true)
     }
 
     /// Returns the ID and, if known, the name, for messages to instructors.

@@ -54,8 +54,6 @@ pub(super) fn find_teams(
         return groups;
     }
 
-    // One group's name as the prefix would dissolve all other teams.
-    let prefix = if let [group] = &groups[..] { group.name.clone() } else { "*".to_owned() };
     let single_submitters: People = submitters.iter().filter_map(only).collect();
     let mut teams = Vec::new();
     let mut questions = Vec::new();
@@ -67,7 +65,7 @@ pub(super) fn find_teams(
                 "It is unclear whether `{}` is a team: {separate} of its {size} members submitted \
                  separately. For now, each of them is graded on their own submission. If it is \
                  not a team, clear these cells in the class list. If all groups are teams, add \
-                 `teams = \"{prefix}\"` to rubric.toml.",
+                 `teams = \"*\"` to rubric.toml.",
                 group.name
             ));
         } else {

@@ -9,9 +9,10 @@ use super::columns::{self, Columns, Field};
 use super::notes::Notes;
 use super::person::Person;
 use super::{cells, deadline_titles, standing};
-use crate::naming::fuzzy_key;
+use crate::naming::{fuzzy_key, normalize};
 use anyhow::{Context, anyhow, bail};
 use csv::{ReaderBuilder, StringRecord};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Possible delimiters. All of them are tried, because cells may contain commas, too.
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
@@ -66,12 +67,34 @@ impl Table {
             skipped.push(row);
         }
 
+        self.separate_addresses(&mut people);
+
         skipped.sort_by_key(|row| line_of(row));
         notes.list(&Vec::from_iter(skipped.into_iter().map(describe)), "rows", |rows| {
             format!("found no student in {rows}")
         });
         self.note_irregular_rows(notes);
         Ok(people)
+    }
+
+    /// Makes the whole address the ID where its start would be the ID of somebody with another
+    /// address. All others keep the short ID, under which their grades are stored.
+    fn separate_addresses(&self, people: &mut [(Person, &StringRecord)]) {
+        let mut addresses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (person, _) in people.iter().filter(|(person, _)| !person.email.is_empty()) {
+            addresses.entry(normalize(&person.id)).or_default().insert(normalize(&person.email));
+        }
+        addresses.retain(|_, addresses| addresses.len() > 1);
+
+        for (person, row) in people {
+            let has_id_in = |field| self.columns.cells(field, row).any(|cell| cell == person.id);
+            let is_derived = person.id == person.email_login()
+                && !has_id_in(Field::Id)
+                && !has_id_in(Field::Login);
+            if is_derived && addresses.contains_key(&normalize(&person.id)) {
+                person.id = person.email.clone();
+            }
+        }
     }
 
     /// Notes the rows that are valid CSV, but may have a quote or a delimiter too many.

@@ -6,7 +6,7 @@
 
 use super::notes::Notes;
 use super::person::Person;
-use crate::naming::normalize;
+use crate::naming::{fuzzy_key, normalize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Placeholders that platforms and people write for students without a group. No such list is
@@ -163,8 +163,14 @@ fn note_groups_without_prefix(people: &[Person], teams: &str, notes: &mut Notes)
 /// Asks which groups are teams, with the first of these students as an example.
 fn ambiguity_note(ambiguous: &[AmbiguousMember]) -> Option<String> {
     let (AmbiguousMember { name, groups }, others) = ambiguous.split_first()?;
-    let example =
-        groups.last().map_or("Team", |name| name.split([' ', '-', '_']).next().unwrap_or(name));
+
+    // Any other prefix may select what distinct teams share: their section, or the surname in
+    // `Vogt, Chen` and `Aziz, Chen`.
+    let is_numbered_team = |name: &String| {
+        fuzzy_key(name).strip_prefix("team").is_some_and(|number| number.parse::<u32>().is_ok())
+    };
+    let has_teams = ambiguous.iter().all(|member| member.groups.iter().any(is_numbered_team));
+    let example = if has_teams { ", for example `teams = \"Team\"`" } else { " as `teams`" };
     let others_note = match others.len() {
         0 => String::new(),
         1 => ", and one other student is in several groups, too".to_owned(),
@@ -172,8 +178,9 @@ fn ambiguity_note(ambiguous: &[AmbiguousMember]) -> Option<String> {
     };
     Some(format!(
         "it is unclear which groups are teams: {name} is in {}{others_note}. Until this is \
-         specified, these students do not share submissions. Add the team name prefix to \
-         rubric.toml, for example `teams = \"{example}\"`",
+         specified, these students do not share submissions. Leave only the team's name in each \
+         cell, without `,`, `;` or `|`. Or, if only the teams' names have a common prefix, add it \
+         to rubric.toml{example}",
         groups.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(" and ")
     ))
 }

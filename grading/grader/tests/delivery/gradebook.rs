@@ -410,7 +410,10 @@ fn every_guess_about_a_person_is_shown() {
     let mut expected = Expected::default();
     for (rows, text) in [
         (vec![passing("ana", "", "")], "only by the login in an email address: ana → 1"),
-        (vec![passing("ana", "", "ana@b.edu")], "differ, so please check: ana → 1 (Ana Li)"),
+        (vec![passing("ana", "Ana Li", "ana@b.edu")], "please check: ana (Ana Li) → 1 (Ana Li)"),
+        (vec![passing("1", "", "ana@b.edu")], "differ, so please check: 1 → 1 (Ana Li)"),
+        (vec![passing("ana", "", "ana@b.edu"), passing("2", "", "")], "ana@a.edu,-\n"),
+        (vec![passing("ana", "Ana Roy", "ana@b.edu"), passing("2", "", "")], "ana@a.edu,-\n"),
         (vec![passing("1", "Cy Li", "")], "differ, so please check: 1 (Cy Li) → 1 (Ana Li)"),
         (vec![passing("1", "Bo Wu", "")], "ana@a.edu,-\nBo Wu,2,bo@a.edu,-\n"),
         (vec![passing("1", "", "bo@a.edu")], "the match is not unique: 1."),

@@ -257,3 +257,73 @@ fn arbitrary_text_never_causes_a_panic() {
         }
     }
 }
+
+#[test]
+fn advice_never_merges_teams() {
+    for (first, second, advice) in [
+        ("Vogt, Chen", "Aziz, Chen", None),
+        ("Team Vogt, Chen", "Team Vogt, Aziz", None),
+        ("Red, Monday", "Blue, Monday", None),
+        ("Group 1, Group A", "Group 2, Group A", None),
+        ("Team 1, Lab A", "Team 2, Lab A", Some("Team")),
+        ("Team 1, Lab A", "Lab A", Some("Team")),
+    ] {
+        let text = format!("id;group\na;{first}\nb;{first}\nc;{second}\nd;{second}\n");
+        let note = &ClassList::parse(&text).expect("a list").notes[0];
+        assert_eq!(note.split('"').nth(1), advice, "{note}");
+    }
+}
+
+#[test]
+fn different_addresses_are_different_students() {
+    for (text, ids) in [
+        ("email\nli@a.edu\nLi@b.edu\nbo@a.edu\n", "li@a.edu Li@b.edu bo"),
+        ("id,email\n,li@a.edu\nli,li@b.edu\n", "li@a.edu li"),
+        ("id,email\n,li@a.edu\n7,li@b.edu\n", "li 7"),
+        ("email\nli@a.edu\nli@a.edu\n", "li"),
+        ("email,role\nli@a.edu,student\nli@b.edu,teacher\n", "li"),
+    ] {
+        let people = ClassList::parse(text).expect("a list").people;
+        assert_eq!(Vec::from_iter(people.into_iter().map(|person| person.id)).join(" "), ids);
+    }
+    assert_rejected("id,email\nli,li@a.edu\nli,li@b.edu\n", "also appears on line 2");
+}
+
+/// Reads a list with one student and this column, in a course with a few parts.
+fn with_column(title: &str, cell: &str) -> ClassList {
+    let folder = temp_dir();
+    let path = folder.path().join("class.csv");
+    write_file(&path, format!("id;{title}\nana;{cell}\n"));
+    let parts = ["lab0a", "lab2a", "lab2b", "lab07", "lab23"].map(str::to_owned).to_vec();
+    ClassList::load(&path, &Rubric { parts, ..Rubric::default() }).expect("a list")
+}
+
+#[test]
+fn a_lab_may_have_leading_zeros() {
+    for (lab, scope) in
+        [("Lab 02", "lab2"), ("lab_02B", "lab2b"), ("Lab 00", "lab0"), ("Lab 07", "lab07")]
+    {
+        let read = |title: &str, cell| with_column(title, cell).people.remove(0);
+        assert!(read(&format!("{lab} team"), "Red").standing.teams.contains_key(scope), "{lab}");
+        assert_eq!(read(&format!("{lab} extension"), "2").extensions[0].scope, scope);
+        assert!(read("excused", lab).standing.is_excused(scope), "{lab}");
+    }
+    assert_rejected("id,Lab 2 team,Lab 02 team\nana,,\n", "have the same meaning");
+}
+
+#[test]
+fn a_lab_that_the_course_lacks_is_named() {
+    for (title, cell, lab) in [
+        ("Lab 2-3 team", "Red", "lab2-3"),
+        ("Group (Lab 0 & 2)", "Red", "lab0-2"),
+        ("Lab 2C team", "Red", "lab2c"),
+        ("Lab 2/3 extension", "2", "lab2-3"),
+        ("Lab 4 deadline", "2026-10-01", "lab4"),
+        ("excused", "Lab 2, Lab 9", "lab9"),
+    ] {
+        let notes = with_column(title, cell).deadline_notes;
+        let expected = format!("the column `{title}` names {lab}, which is not");
+        assert!(notes.len() == 1 && notes[0].contains(&expected), "{notes:?}");
+    }
+    assert_rejected("id,excused\nana,Lab 2-3\n", "invalid lab `Lab 2-3`");
+}

@@ -249,7 +249,8 @@ fn placeholders_are_not_groups() {
     let roster = ClassList::parse(&format!("id,groups\n{section}")).expect("a list");
     let matches = link(Some(&roster), &submissions(&["s20/x.rs"]));
     assert_eq!(matches.people.iter().filter(|student| student.submission.is_some()).count(), 1);
-    assert_note(&matches, "add `teams = \"Lab A\"` to rubric.toml");
+    // The prefix `Lab A` would also merge the teams of students who are in both kinds of group.
+    assert_note(&matches, "add `teams = \"*\"` to rubric.toml");
 }
 
 #[test]

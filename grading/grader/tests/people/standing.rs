@@ -82,3 +82,14 @@ fn each_lab_is_graded_with_its_own_teams() {
     roster.prepare_for(&parts[1..]).expect("one part has one team");
     assert_eq!(roster.people[0].group, "blue");
 }
+
+#[test]
+fn a_newcomer_with_a_similar_address_takes_no_grades() {
+    let (_folder, store) = store(&[results("li", [Status::Passed; 2])]);
+    run(&store, "email\nli@a.edu\n", &["lab1", "lab2a"], &["li"]);
+    let rows = run(&store, "email\nli@b.edu\nli@a.edu\n", &["lab2b"], &[]).rows;
+    let mut totals =
+        Vec::from_iter(rows.iter().map(|row| (row.member.id.as_str(), row.points("").points)));
+    totals.sort_by_key(|(id, _)| *id);
+    assert_eq!(totals, [("li@a.edu", 25.0), ("li@b.edu", 0.0)]);
+}

@@ -6,7 +6,7 @@
 
 use crate::grades::gradebook::{Member, Row};
 use crate::intake::{Identity, Platform};
-use crate::naming::{fuzzy_key, normalize};
+use crate::naming::normalize;
 use crate::people::{Index, Person};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -128,6 +128,9 @@ fn find_person(index: &Index, people: &[Person], member: &Member) -> Lookup {
     let candidates = ids.filter_map(|id| index.by_id(id).cloned());
     if let Some(common) = candidates.reduce(|left, right| &left & &right) {
         let Some(person) = only_person(&common) else { return Lookup::Ambiguous };
+        if member.person().shares_only_login(&people[person]) {
+            return Lookup::NotFound;
+        }
         let evidence = compare(member, &people[person]);
 
         // One student's number in the class list can be another's number on the platform.
@@ -153,20 +156,12 @@ fn compare(member: &Member, person: &Person) -> Evidence {
         return if is_same { Evidence::Id } else { Evidence::Contradictory };
     }
 
-    // Lists differ in the order of names, and in whether they have middle names.
-    let own = name_words(&member.name);
-    let theirs = name_words(&person.name);
-    if !own.is_empty() && !theirs.is_empty() {
-        let is_same = own.is_subset(&theirs) || theirs.is_subset(&own);
+    if let Some(is_same) = member.person().has_name_of(person) {
         return if is_same { Evidence::Id } else { Evidence::Contradictory };
     }
 
     let is_login = normalize(&person.email).starts_with(&format!("{}@", normalize(&member.id)));
     if is_login { Evidence::Login } else { Evidence::Id }
-}
-
-fn name_words(name: &str) -> BTreeSet<String> {
-    name.split([' ', ',', '-']).map(fuzzy_key).filter(|word| !word.is_empty()).collect()
 }
 
 /// Finds the only person with this name, in any platform's spelling.
