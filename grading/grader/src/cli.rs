@@ -2,6 +2,7 @@
 
 use crate::delivery::cli::{Command as Delivery, GradesArgument};
 use crate::grades::decisions::Verdict;
+use crate::intake::Scheme;
 use crate::sandbox::Level;
 use anyhow::{Context, anyhow};
 use clap::{Args, Parser, Subcommand};
@@ -34,6 +35,13 @@ pub enum Command {
                       date; 1: some are not, and are listed; 2: invalid arguments or input."
     )]
     Clone(CloneArguments),
+    /// Store a platform's download in the class folder, and list its uploads in submissions.csv.
+    #[command(
+        after_help = "Examples:\n  cargo grade import submissions.zip --part lab2b\n  cargo grade \
+                      import lab1.zip --part lab1 --times worksheet.csv\n\nImporting again adds \
+                      only new uploads, and keeps your edits."
+    )]
+    Import(ImportArguments),
     /// Grade all submissions in a folder.
     #[command(after_help = "Example:\n  cargo grade run class --out grades\n\nExit code 0: the \
                       run has finished, even if tests await review; 1: the kit or the machine has \
@@ -185,6 +193,36 @@ pub struct CloneArguments {
     pub timeout: NonZeroU64,
 }
 
+/// Arguments of `import`.
+#[derive(Debug, Args)]
+pub struct ImportArguments {
+    /// The archive or folder that you downloaded, or one student's work.
+    #[arg(value_name = "DOWNLOAD")]
+    pub download: PathBuf,
+    /// The part that it was handed in for, for example lab2b, or lab2 for all its parts. Repeatable.
+    #[arg(long, value_name = "PART", required = true)]
+    pub part: Vec<String>,
+    /// The submission times of this download, for example Moodle's grading worksheet [default:
+    /// times.csv in the folder DOWNLOAD].
+    #[arg(long, value_name = "FILE")]
+    pub times: Option<PathBuf>,
+    /// The platform [default: the one that most names fit].
+    #[arg(long, value_name = "PLATFORM", value_enum, ignore_case = true)]
+    pub from: Option<Scheme>,
+    /// How any other platform names uploads, with {id}, {name}, {team}, {time}, {file} and *.
+    #[arg(long, value_name = "PATTERN", conflicts_with = "from")]
+    pub pattern: Option<String>,
+    /// The class folder.
+    #[arg(long, value_name = "CLASS", default_value = "class")]
+    pub class: PathBuf,
+    /// The class list [default: class.csv in CLASS].
+    #[arg(long, value_name = "FILE")]
+    pub people: Option<PathBuf>,
+    /// Rules that override those in labs/course.toml [default: rubric.toml in CLASS].
+    #[arg(long, value_name = "FILE")]
+    pub rubric: Option<PathBuf>,
+}
+
 /// Arguments of `show`.
 #[derive(Debug, Args)]
 pub struct ShowArguments {
@@ -304,7 +342,7 @@ pub struct RerunArguments {
 /// Arguments of `run`.
 #[derive(Debug, Default, Args)]
 pub struct RunArguments {
-    /// The folder with the submissions: one folder, archive or repository per student.
+    /// The folder with the submissions: imports, or a folder, archive or repository per student.
     #[arg(value_name = "CLASS")]
     pub class: PathBuf,
     /// Output folder for the grades. An interrupted run resumes where it left off.

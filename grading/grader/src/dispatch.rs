@@ -2,8 +2,8 @@
 
 use crate::cli::Command;
 use crate::commands::{
-    adjust, archive, checkout, choose, class, clone, diff, doctor, example, publish, release,
-    settle, show,
+    adjust, archive, checkout, choose, class, clone, diff, doctor, example, import, publish,
+    release, settle, show,
 };
 use crate::grades::lock::Lock;
 use crate::grades::store::Store;
@@ -22,6 +22,7 @@ pub fn run(command: Command) -> Result<ExitCode, CliError> {
 
     match command {
         Command::Example(arguments) => example::main(&arguments),
+        Command::Import(arguments) => import::main(&arguments),
         Command::Clone(arguments) => clone::main(&arguments),
         Command::Run(arguments) => class::main(&arguments),
         Command::Show(arguments) => show::main(&arguments),

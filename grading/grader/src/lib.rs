@@ -4,6 +4,7 @@
 //! - `text`, `say`, `html`, `naming` and `disk` are small helpers
 //! - `intake` finds submissions and extracts the students' files
 //! - `people` reads the class list, the times and the adjustments
+//! - `hand_ins` turns all of these into rows: who handed in what, and when
 //! - `comparison` finds code that equals the solution or other code
 //! - `grades` decides which versions can count and what they earn, and stores the results
 //! - `sandbox` isolates compilers and students' programs, and `runner` builds and tests versions
@@ -32,6 +33,7 @@ mod disk;
 pub mod dispatch;
 pub mod exam;
 pub mod grades;
+pub mod hand_ins;
 pub mod intake;
 pub mod interview;
 mod naming;

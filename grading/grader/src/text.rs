@@ -1,5 +1,7 @@
 //! Sanitizes untrusted text for files that other programs read.
 
+use crate::dates::MONTHS;
+
 /// Replaces terminal and bidirectional control characters with U+FFFD, and `\r\n` with `\n`.
 pub fn sanitize(text: &str) -> String {
     let replace_control = |ch: char| match ch {
@@ -42,4 +44,34 @@ pub fn escape_markdown(text: &str) -> String {
         }
     }
     out
+}
+
+/// Prevents spreadsheets from interpreting text as a formula.
+pub(crate) fn escape_formula(text: &str) -> String {
+    let starts_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
+    if starts_formula { format!("'{text}") } else { text.to_owned() }
+}
+
+/// Returns whether a spreadsheet would convert this text to a number or a date.
+pub(crate) fn would_be_converted(text: &str) -> bool {
+    /// The maximum number of digits that Excel shows in full.
+    const MAX_DIGITS: usize = 11;
+    let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
+    if is_digits {
+        return text.len() > MAX_DIGITS || (text.starts_with('0') && text.len() > 1);
+    }
+
+    // A number, a time or a numeric date, such as `1e5` or `1-12`.
+    let starts_with_digit = text.starts_with(|ch: char| ch.is_ascii_digit());
+    let is_number = text.chars().all(|ch| ch.is_ascii_digit() || " .,:/-+eE%".contains(ch));
+
+    // A date with the name of a month, such as `Sep-12`.
+    let word: String =
+        text.chars().filter(|ch| ch.is_alphabetic()).collect::<String>().to_lowercase();
+    let is_month =
+        word.len() > 2 && MONTHS.iter().any(|[english_name, _]| english_name.starts_with(&word));
+    let is_date = text.chars().all(|ch| ch.is_ascii_alphanumeric() || " .,/-".contains(ch))
+        && text.contains(|ch: char| ch.is_ascii_digit());
+
+    (starts_with_digit && is_number) || (is_month && is_date)
 }

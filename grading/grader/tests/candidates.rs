@@ -118,7 +118,7 @@ impl Course {
         Candidates { store, rubric, members, student_files, released: parts, is_solution }
             .update_attempts(&submission, &newest, &|source, _, _| match source {
                 Source::Stored(result) => Ok(self.results(&store.load_files(&result.files)?)),
-                Source::Commit(extracted) => Ok(self.results(&extracted.files)),
+                Source::Read(extracted) => Ok(self.results(&extracted.files)),
             })?;
         store.save(&newest)?;
         Releases::compare(store, student_files, is_solution)?;
@@ -151,9 +151,16 @@ pub(crate) fn a_dry_run_counts_a_backdated_commit_at_the_fetch() {
         let rules = format!("zone = 'UTC'\n{RULES}");
         let rubric = Rubric::parse(&rules, &[listed_test("lab2a_0x", 1)]).expect("it is valid");
         let matches = people::link(None, &class.submissions);
-        let fetches = dry_run::read_fetches(&class, &course.store).expect("it is readable");
-        let table =
-            dry_run::table(&class, &matches, &files, &rubric, &["lab2a".to_owned()], &fetches);
+        let fetches =
+            dry_run::read_fetches(&class.submissions, &course.store).expect("it is readable");
+        let table = dry_run::table(
+            &class.submissions,
+            &matches,
+            &files,
+            &rubric,
+            &["lab2a".to_owned()],
+            &fetches,
+        );
         assert!(table.contains(expected), "{table}");
     }
 }

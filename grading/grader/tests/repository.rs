@@ -67,10 +67,10 @@ pub(crate) fn the_last_commit_counts() {
 
 /// Returns the contents of a student file in each commit, newest first.
 pub(crate) fn versions(submission: &Submission) -> Option<Vec<Vec<u8>>> {
-    let history = History::for_submission(submission, &student_file_list())?;
-    let [line, _] = history.lines();
-    line.iter()
-        .map(|version| {
+    let (history, commits) = History::for_grading(submission, &student_file_list()).ok()??;
+    commits
+        .iter()
+        .map(|grader::intake::Commit { version, .. }| {
             history.files(version.commit.as_ref()?, &student_file_list())?.files.remove(ELECTION)
         })
         .collect()

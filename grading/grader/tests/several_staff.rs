@@ -194,9 +194,9 @@ fn regrading_one_student_neither_hides_a_new_kit_nor_stays_pending() {
 
     // The final run has missed Ana, and she is regraded with a new kit.
     let conditions = &mut lab2a(&mut ana).conditions;
-    state.plan("lab2a", conditions.clone(), &[], &["ana".to_owned()]);
+    state.plan("lab2a", conditions.clone(), &[], &state.inputs.submissions.clone());
     conditions.seeds.secret = true;
-    state.plan("lab2a", conditions.clone(), &[], &[]);
+    state.plan("lab2a", conditions.clone(), &[], &Default::default());
     conditions.kit = kit().version;
     state.save(&store).and_then(|()| store.save(&ana)).expect("the folder is writable");
 
@@ -251,7 +251,7 @@ fn a_choice_outlives_another_parts_flag_and_leaves_no_points_once_withdrawn() {
         points: 1.0,
         description: String::new(),
     };
-    state.plan("lab2a", chosen.conditions, &[test], &["ana".to_owned()]);
+    state.plan("lab2a", chosen.conditions, &[test], &state.inputs.submissions.clone());
     state.save(&store).expect("the folder is writable");
     let time = jiff::Timestamp::UNIX_EPOCH;
     let submitted = SubmissionTime { time, source: TimeSource::Commit, commit: None };

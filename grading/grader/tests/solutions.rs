@@ -13,7 +13,7 @@ use grader::grades::record::Status::{self, Failed, Passed};
 use grader::grades::record::Student;
 use grader::grades::run_state::RunState;
 use grader::grades::store::Store;
-use grader::intake::{SubmissionTime, TimeSource};
+use grader::intake::{SubmissionTime, TimeSource, Timeline};
 use grader::people::Rubric;
 use labs::files::Files;
 use std::collections::BTreeMap;
@@ -175,7 +175,7 @@ fn the_last_own_work_before_a_copy_is_graded() {
             &gradebook.rubric,
             &members,
             &newest,
-            &[line],
+            &Timeline { uploads: line, ..Timeline::default() },
             |_, version| version.time >= first_copy,
             |_, _| Ok::<_, Infallible>(Some(student("ana", [Failed, Passed], "x"))),
         );

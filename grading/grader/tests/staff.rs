@@ -102,7 +102,7 @@ fn dry_run_lists_submissions_by_student() {
         .expect("a list");
     let matches = grader::people::link(Some(&roster), &contents.submissions);
     let table = grader::commands::dry_run::table(
-        &contents,
+        &contents.submissions,
         &matches,
         &kit().student_files,
         &Rubric::default(),

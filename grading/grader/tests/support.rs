@@ -3,6 +3,7 @@
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{PartResult, Student};
 use grader::grades::store::Store;
+use grader::intake::{Commit, SubmissionTime, Timeline};
 use grader::people::{Adjustment, Adjustments, Rubric};
 use grader::report::summary;
 use grader::runner::kit::Kit;
@@ -115,4 +116,16 @@ pub(crate) fn plain_checkout() -> tempfile::TempDir {
     let folder = temp_dir();
     labs::files::write(&files, folder.path()).expect("the folder is writable");
     folder
+}
+
+/// Returns a history without merges. The newest commit is the first.
+pub(crate) fn branch(versions: Vec<SubmissionTime>) -> Timeline {
+    let mut timeline = Timeline::default();
+    for version in versions {
+        if let Some(child) = timeline.commits.last_mut() {
+            child.parents.extend(version.commit.clone());
+        }
+        timeline.commits.push(Commit { version, parents: Vec::new() });
+    }
+    timeline
 }

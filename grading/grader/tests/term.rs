@@ -31,12 +31,7 @@ fn start_run(store: &Store, submissions: &[(&str, &str)], conditions: GradingCon
         points: 12.5,
         description: String::new(),
     };
-    state.plan(
-        "lab2a",
-        conditions,
-        &[test],
-        &Vec::from_iter(state.inputs.submissions.keys().cloned()),
-    );
+    state.plan("lab2a", conditions, &[test], &state.inputs.submissions.clone());
     state.save(store).expect("the folder is writable");
     write_grades(store);
 }

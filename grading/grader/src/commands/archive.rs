@@ -255,7 +255,9 @@ fn rehearse_run(
     let rubric = separate(&inputs.rubric);
     let people = separate(&inputs.people);
     // The list of times is the only other file that a run records.
-    let known = [inputs.rubric.as_ref(), inputs.people.as_ref(), inputs.course_path()];
+    let table = inputs.class.join(crate::hand_ins::table::FILE);
+    let known =
+        [Some(&table), inputs.rubric.as_ref(), inputs.people.as_ref(), inputs.course_path()];
     let mut others =
         inputs.lists.iter().filter(|(path, hash)| hash.is_some() && !known.contains(&Some(path)));
     let times = match (others.next(), others.next()) {

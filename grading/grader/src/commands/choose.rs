@@ -15,7 +15,7 @@ use crate::grades::lookup;
 use crate::grades::record::Student;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::intake::{self, Concern, Flag, History, TimeSource};
+use crate::intake::{Concern, Flag, History, TimeSource};
 use crate::people::{Rubric, format_time};
 use crate::report::summary;
 use crate::runner::kit::Kit;
@@ -189,8 +189,8 @@ fn read_version(
             "cannot find a repository of {id}. Specify the folder with the submissions with --class"
         )
     };
-    let submissions =
-        intake::find_again(&class, &state.names).with_context(no_repository)?.submissions;
+    let submissions = super::class::submissions_of(&class, store, kit, &arguments.part)
+        .with_context(no_repository)?;
     let submission =
         submissions.iter().find(|submission| submission.id == id).with_context(no_repository)?;
     let history = History::open(submission, &kit.student_files)

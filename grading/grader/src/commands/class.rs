@@ -9,7 +9,6 @@ use crate::commands::diff;
 use crate::commands::dry_run;
 use crate::commands::regrade::{self, Regrade};
 use crate::delivery::machines;
-use crate::grades::backdated;
 use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::ledger::Ledger;
@@ -20,9 +19,11 @@ use crate::grades::released::Releases;
 use crate::grades::run_notes::RunNotes;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
-use crate::intake::{self, ClassContents, Concern, Flag, KnownNames, Submission};
+use crate::grades::{backdated, candidates};
+use crate::hand_ins::{Batch, Class, Lists, table};
+use crate::intake::{self, Concern, Flag, KnownNames, Submission};
 use crate::naming;
-use crate::people::{self, ClassList, MatchedClass, Rubric, Times};
+use crate::people::{ClassList, Rubric, Times};
 use crate::report::staleness;
 use crate::report::summary;
 use crate::runner::kit::Kit;
@@ -34,14 +35,14 @@ use crate::runner::workshop::CourseLimits;
 use crate::say::FULL_LIST;
 use labs::error::CliError;
 use scenario::last_result::SEEDS;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Names of a class's optional files.
 pub(super) const CLASS_LIST: &str = "class.csv";
 pub(super) const RUBRIC: &str = "rubric.toml";
-const TIMES: &str = "times.csv";
+pub(super) const TIMES: &str = "times.csv";
 
 /// The paths of the class list and the list of times.
 struct ListPaths {
@@ -86,14 +87,7 @@ pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliE
     run.print_notes(&notes);
     if arguments.dry_run {
         // By this point, every check that could abort a real run has passed.
-        dry_run::print(
-            &run.contents,
-            &run.matches,
-            &run.kit.student_files,
-            &run.rubric,
-            &run.parts,
-            &run.store,
-        )?;
+        dry_run::print(&run.batches, &run.kit.student_files, &run.rubric, &run.store)?;
     } else {
         run.execute(notes)?;
     }
@@ -122,16 +116,14 @@ struct Run<'a> {
     rubric: Rubric,
     list_paths: ListPaths,
     roster: Option<ClassList>,
-    contents: ClassContents,
-    matches: MatchedClass,
-    /// The hash of each submission's lab files.
-    hashes: BTreeMap<String, String>,
+    class: Class,
+    batches: Vec<Batch>,
 }
 
 impl Run<'_> {
     /// Reads all inputs, so that errors are reported before the kit is built, which takes minutes.
     fn plan(kit: Kit, arguments: &RunArguments) -> Result<Run<'_>, CliError> {
-        let mut contents = find_submissions(arguments)?;
+        let mut class = find_submissions(arguments)?;
         let list_paths = ListPaths::find(arguments)?;
 
         // Open the grades folder, and read what earlier runs have stored.
@@ -162,8 +154,23 @@ impl Run<'_> {
         let mut tests = KitArtifacts::stored_tests(&kit);
         OriginalTests::from_results(&graded_students).restore(&mut tests);
         let rubric = kit.rubric(&tests, rubric_path.as_deref(), last_rubric.clone())?;
-        let (roster, matches) =
-            match_submissions(&mut contents, &list_paths, &rubric, &kit, &parts)?;
+
+        // A mistake in the rubric can explain one in a list, so an error must not hide its notes.
+        let (roster, times) = list_paths.load(&rubric).inspect_err(|_| {
+            for note in &rubric.notes {
+                note!("{note}");
+            }
+        })?;
+        let student_files = &kit.student_files;
+        let lists = Lists {
+            roster: roster.as_ref(),
+            times: times.as_ref(),
+            rubric: &rubric,
+            student_files,
+        };
+        let mut batches =
+            read_rows(&mut class, &parts, lists, arguments).map_err(CliError::usage)?;
+        let parts = Vec::from_iter(batches.iter().flat_map(|batch| batch.parts.clone()));
 
         // Read the submissions. Only a dry run compares them with the released solutions here. A
         // real run compares every version once it is graded.
@@ -173,10 +180,9 @@ impl Run<'_> {
         if arguments.dry_run {
             compared_parts.extend(releases.parts().filter(|part| parts.contains(part)).cloned());
         }
-        for submission in &mut contents.submissions {
-            backdated::correct_time(submission, &store, &kit.student_files)?;
+        for batch in &mut batches {
+            inspect(batch, &store, &kit, &compared_parts)?;
         }
-        let hashes = inspect(&mut contents, &kit, &compared_parts);
 
         Ok(Run {
             arguments,
@@ -193,9 +199,8 @@ impl Run<'_> {
             rubric,
             list_paths,
             roster,
-            contents,
-            matches,
-            hashes,
+            class,
+            batches,
         })
     }
 
@@ -204,9 +209,12 @@ impl Run<'_> {
         let mut notes = self.missing_inputs();
         notes.extend(self.rubric.notes.clone());
         if let Some(roster) = &self.roster {
-            notes.extend(roster.deadline_notes.iter().chain(&roster.notes).cloned());
+            notes.extend(roster.deadline_notes.clone());
         }
-        notes.extend(self.matches.notes.iter().chain(&self.contents.notes).cloned());
+        notes.extend(self.batches.iter().flat_map(|batch| batch.matches.notes.clone()));
+        notes.extend(self.class.loose.notes.clone());
+        let mut seen = BTreeSet::new();
+        notes.retain(|note| seen.insert(note.clone()));
         notes
     }
 
@@ -224,11 +232,13 @@ impl Run<'_> {
 
     /// Stores the notes for `staff.html`, with the details that only a dry run prints.
     fn save_notes(&self, mut notes: Vec<String>) -> Result<(), CliError> {
-        if !self.matches.details.is_empty() {
-            let details = self.matches.details.join("\n");
+        let details =
+            Vec::from_iter(self.batches.iter().flat_map(|batch| batch.matches.details.clone()));
+        if !details.is_empty() {
+            let details = details.join("\n");
             notes.push(format!("The details that --dry-run lists:{FULL_LIST}{details}"));
         }
-        let ids = self.contents.submissions.iter().map(|submission| submission.id.clone());
+        let ids = self.batches.iter().flat_map(|batch| batch.hashes.keys().cloned());
         RunNotes::new(notes, &self.parts, &ids.collect()).save(&self.store)
     }
 
@@ -236,8 +246,32 @@ impl Run<'_> {
     fn execute(mut self, notes: Vec<String>) -> Result<(), CliError> {
         self.mark_unfinished()?;
 
+        self.record_inputs();
+        self.save_notes(notes)?;
+        let class = self.batches.iter().flat_map(|batch| batch.submissions.clone()).collect();
+        let own = machines::select_submissions(&self.arguments.machines, &self.store, class)?;
+        for batch in std::mem::take(&mut self.batches) {
+            self.grade_batch(batch, &own)?;
+        }
+
+        // Grade the earlier work that still counts instead of the submissions.
+        let Run { store, kit, options, parts, .. } = self;
+        regrade::update_kept(&store, &kit, Options { parts: parts.clone(), ..options })?;
+
+        RunState::finish(&store, &parts)?;
+        let gradebook = summary::write(&store)?;
+        let before = summary::take_baseline(&store)?;
+        diff::report(&store, &gradebook, &before);
+        Ok(())
+    }
+
+    /// Grades those submissions of a batch that are this machine's `own`.
+    fn grade_batch(&mut self, batch: Batch, own: &[Submission]) -> Result<(), CliError> {
+        let Batch { parts, submissions, matches, mut hashes } = batch;
+
         // Build the kit, and read the rubric again for the tests that it actually contains.
-        let mut prepared_kit = PreparedKit::new(self.kit.clone(), self.options.clone())?;
+        let options = Options { parts: parts.clone(), ..self.options.clone() };
+        let mut prepared_kit = PreparedKit::new(self.kit.clone(), options)?;
         prepared_kit.restrict_tests(&self.graded_students);
         let tests = &prepared_kit.artifacts.listed_tests;
         let mut rubric =
@@ -251,29 +285,23 @@ impl Run<'_> {
         let seeds = self.select_seeds(&rubric)?;
 
         // Record what this machine is about to grade, so that the grades show it as pending.
-        let class = self.contents.submissions.clone();
-        let submissions =
-            machines::select_submissions(&self.arguments.machines, &self.store, class)?;
-        self.save_plan(&prepared_kit, &seeds, &submissions)?;
-        self.save_notes(notes)?;
-        let Run { store, kit, options, parts, contents, matches, .. } = self;
-        Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &parts)?;
-        summary::write(&store)?;
-
-        // Grade the submissions, and then the earlier work that still counts instead of them.
-        let work: Vec<Work> = submissions.into_iter().map(Work::New).collect();
-        prepared_kit.grade(&store, seeds, &work)?;
-        kit.compare_with_releases(&store)?;
-        if !self.arguments.is_exam {
-            EqualParts::add_parts(&store, &parts, &matches)?;
-            EqualParts::update(&store, &kit.solution())?;
+        let Run { store, kit, state, .. } = self;
+        hashes.retain(|id, _| own.iter().any(|submission| submission.id == *id));
+        let tests = prepared_kit.artifacts.tests();
+        for part in &parts {
+            state.plan(part, prepared_kit.conditions(part, &seeds), &tests, &hashes);
         }
-        regrade::update_kept(&store, &kit, Options { parts: parts.clone(), ..options })?;
+        state.save(store)?;
+        Gradebook::save_class(store, &rubric, &matches, &submissions, &parts)?;
+        summary::write(store)?;
 
-        RunState::finish(&store, &parts)?;
-        let gradebook = summary::write(&store)?;
-        let before = summary::take_baseline(&store)?;
-        diff::report(&store, &gradebook, &before);
+        let own = submissions.into_iter().filter(|submission| hashes.contains_key(&submission.id));
+        prepared_kit.grade(store, seeds, &Vec::from_iter(own.map(Work::New)))?;
+        kit.compare_with_releases(store)?;
+        if !self.arguments.is_exam {
+            EqualParts::add_parts(store, &parts, &matches)?;
+            EqualParts::update(store, &kit.solution())?;
+        }
         Ok(())
     }
 
@@ -327,18 +355,14 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Stores the run's inputs, and the results that it is expected to produce.
-    fn save_plan(
-        &mut self,
-        prepared_kit: &PreparedKit,
-        seeds: &SeedsByPart,
-        submissions: &[Submission],
-    ) -> Result<(), CliError> {
+    /// Records what the run has read, so that later commands notice changes.
+    fn record_inputs(&mut self) {
         // A file that does not exist is recorded under its usual name, so that adding it later
         // makes the grades stale.
         let class = &self.arguments.class;
         let mut lists = vec![
             self.list_paths.times.clone().unwrap_or_else(|| class.join(TIMES)),
+            class.join(table::FILE),
             self.kit.root.join(starter::course::PATH),
         ];
         for (path, name) in [(&self.rubric_path, RUBRIC), (&self.list_paths.people, CLASS_LIST)] {
@@ -347,31 +371,53 @@ impl Run<'_> {
                 None => lists.extend([class.join(name), self.store.path.join(name)]),
             }
         }
+        let mut hashes = BTreeMap::new();
+        for submission in &self.class.loose.submissions {
+            let files = intake::extract(submission, &self.kit.student_files).files;
+            hashes.insert(submission.id.clone(), hash(&files));
+        }
         self.state.inputs = Inputs {
             rubric: self.rubric_path.as_deref().map(staleness::absolute),
             people: self.list_paths.people.as_deref().map(staleness::absolute),
             grades: self.store.path.canonicalize().ok().as_deref().map(staleness::absolute),
-            ..Inputs::record(class, self.hashes.clone(), &lists)
+            ..Inputs::record(class, hashes, &lists)
         };
         self.state.changes = Changes::default();
-        self.state.names.record(&self.contents.submissions);
-
-        let ids: Vec<String> = submissions.iter().map(|submission| submission.id.clone()).collect();
-        let tests = prepared_kit.artifacts.tests();
-        for part in &self.parts {
-            self.state.plan(part, prepared_kit.conditions(part, seeds), &tests, &ids);
-        }
-        self.state.save(&self.store)
+        self.state.names.record(&self.class.loose.submissions);
     }
 }
 
-fn find_submissions(arguments: &RunArguments) -> Result<ClassContents, CliError> {
+fn find_submissions(arguments: &RunArguments) -> Result<Class, CliError> {
     // Machines divide a class by its IDs, so they must agree whatever each has graded before.
     let known = match arguments.machines.shard {
         Some(_) => KnownNames::default(),
         None => RunState::load(&Store::planned(&arguments.out)?)?.names,
     };
-    intake::find_again(&arguments.class, &known).map_err(CliError::usage)
+    Class::open(&arguments.class, &known).map_err(CliError::usage)
+}
+
+/// Returns the submissions for a lab or part, with the IDs that the last run gave them.
+pub(super) fn submissions_of(
+    class: &Path,
+    store: &Store,
+    kit: &Kit,
+    prefix: &str,
+) -> anyhow::Result<Vec<Submission>> {
+    let state = RunState::load(store)?;
+    let class = Class::open(class, &state.names)?;
+    let mut submissions = Vec::new();
+    if class.table.is_some() {
+        let rubric = &store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
+        let people = state.inputs.locate(store).people;
+        let roster = people.map(|path| ClassList::load(&path, rubric)).transpose()?;
+        let student_files = &kit.student_files;
+        let lists = Lists { roster: roster.as_ref(), times: None, rubric, student_files };
+        for batch in class.batches(&kit.select_parts(&[prefix.to_lowercase()])?, lists)? {
+            submissions.extend(batch.submissions);
+        }
+    }
+    submissions.extend(class.loose.submissions);
+    Ok(submissions)
 }
 
 /// Creates and locks the grades folder, and imports the shared seeds. A dry run only checks that it
@@ -390,81 +436,56 @@ fn open_store(arguments: &RunArguments) -> Result<(Store, Option<Lock>), CliErro
 }
 
 /// Sets the submissions' flags, including one for each `released` part whose solution a submission
-/// contains. Returns the hash of each submission's lab files, by ID.
+/// contains.
 fn inspect(
-    contents: &mut ClassContents,
+    batch: &mut Batch,
+    store: &Store,
     kit: &Kit,
     released: &[String],
-) -> BTreeMap<String, String> {
-    let mut hashes = BTreeMap::new();
-    for submission in &mut contents.submissions {
+) -> Result<(), CliError> {
+    for submission in &mut batch.submissions {
+        backdated::correct_time(submission, store, &kit.student_files)?;
         let extracted = submission.inspect(&kit.student_files);
         for note in extracted.staff_notes() {
-            contents.notes.push(format!("{}: {note}", submission.id));
+            batch.matches.notes.push(format!("{}: {note}", submission.id));
         }
         for part in released.iter().filter(|part| kit.is_solution(part, &extracted.files)) {
             let message = "The newest code is the released solution.".to_owned();
             submission.flags.push(Flag::new(message, Concern::Solution(part.clone())));
         }
-        hashes.insert(submission.id.clone(), hash(&extracted.files));
+        batch.hashes.insert(submission.id.clone(), hash(&extracted.files));
     }
-    hashes
+    candidates::flag_reused_times(batch, store)
 }
 
-/// Matches submissions to students, and notes anything unusual in the class.
-fn match_submissions(
-    contents: &mut ClassContents,
-    list_paths: &ListPaths,
-    rubric: &Rubric,
-    kit: &Kit,
+/// Reads the rows of these parts, and notes the input that has no effect.
+fn read_rows(
+    class: &mut Class,
     parts: &[String],
-) -> Result<(Option<ClassList>, MatchedClass), CliError> {
-    // Interpret the platform's local times in the course's time zone.
-    let zone = rubric.time_zone();
-    let mut has_local_times = false;
-    for submission in &mut contents.submissions {
-        has_local_times |= submission.set_zone(&zone);
-    }
-    if has_local_times
-        && rubric.zone.is_none()
-        && !rubric.deadlines.is_empty()
-        && !rubric.notes.iter().any(|note| note.contains("time zone"))
-    {
-        contents.notes.push(format!(
-            "the platform's timestamps have no time zone, so they are interpreted in this \
-             machine's local time. To set the course's time zone, add a line such as `zone = \
-             \"Europe/Berlin\"` to {RUBRIC}"
-        ));
+    mut lists: Lists<'_>,
+    arguments: &RunArguments,
+) -> anyhow::Result<Vec<Batch>> {
+    if class.loose.submissions.is_empty() && lists.times.take().is_some() {
+        let problem = "the list of times is not used: all submissions are imported. Pass it to \
+                       `cargo grade import` with --times, together with its download";
+        anyhow::ensure!(arguments.times.is_none(), problem);
+        class.loose.notes.push(problem.to_owned());
     }
 
-    // A mistake in the rubric can explain one in a list, so an error must not hide its notes.
-    let (mut roster, times) = list_paths.load(rubric).inspect_err(|_| {
-        for note in &rubric.notes {
-            note!("{note}");
-        }
-    })?;
-    if let Some(roster) = &mut roster {
-        roster.prepare_for(parts).map_err(CliError::usage)?;
+    let batches = class.batches(parts, lists)?;
+    let mut empty = parts.to_vec();
+    empty.retain(|part| batches.iter().all(|batch| !batch.parts.contains(part)));
+    if let Some(first) = empty.first() {
+        let problem = format!(
+            "cannot grade {}: {} has no rows for that. Add them with `cargo grade import DOWNLOAD \
+             --part {first}`",
+            empty.join(", "),
+            table::FILE
+        );
+        anyhow::ensure!(!batches.is_empty(), problem);
+        class.loose.notes.push(problem);
     }
-
-    // Take the submission times from the list, or else from a repository inside the submission.
-    let mut time_details = Vec::new();
-    if let Some(times) = times {
-        let owners = people::link(roster.as_ref(), &contents.submissions);
-        let notes = times.apply(&mut contents.submissions, &owners);
-        contents.notes.extend(notes.shown);
-        time_details = notes.details;
-    }
-    if !rubric.deadlines.is_empty() {
-        for submission in &mut contents.submissions {
-            contents.notes.extend(submission.find_time_inside(&kit.student_files));
-        }
-    }
-
-    // Match last, because the times decide which of a team's submissions counts.
-    let mut matches = people::link(roster.as_ref(), &contents.submissions);
-    matches.details.extend(time_details);
-    Ok((roster, matches))
+    Ok(batches)
 }
 
 /// Returns the last part whose solution has been released. An earlier run's `--solved` still

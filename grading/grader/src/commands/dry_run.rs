@@ -1,12 +1,15 @@
 //! `cargo grade run --dry-run`: lists who submitted what and when, without building or grading
 //! anything.
 
+use crate::grades::candidates::earlier_uploads;
 use crate::grades::choices::{Choice, Choices};
+use crate::grades::earlier::Deadlines;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::member::{Member, Timing, with_unlisted};
 use crate::grades::record::lab;
 use crate::grades::store::Store;
-use crate::intake::{self, ClassContents, Fetches, History, Platform, Submission};
+use crate::hand_ins::Batch;
+use crate::intake::{self, Fetches, History, Platform, Submission, SubmissionTime, Timeline};
 use crate::people::{
     LateRule, MatchedClass, MatchedStudent, Person, Rubric, days_late, format_time,
 };
@@ -14,33 +17,32 @@ use crate::text::single_line as one_line;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use labs::error::CliError;
-use labs::files::Files;
 use labs::student_files::StudentFiles;
-use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Prints the submissions, the rules, and what is doubtful about the times. `parts` are those that
-/// would be graded.
+/// Prints the rows, the rules, and what is doubtful about the times.
 pub fn print(
-    contents: &ClassContents,
-    matches: &MatchedClass,
+    batches: &[Batch],
     student_files: &StudentFiles,
     rubric: &Rubric,
-    parts: &[String],
     store: &Store,
 ) -> Result<(), CliError> {
     let choices = &Choices::load(store)?;
-    let fetches = read_fetches(contents, store)?;
-
-    say!("{}", table(contents, matches, student_files, rubric, parts, &fetches).trim_end());
+    for Batch { parts, submissions, matches, .. } in batches {
+        if batches.len() > 1 {
+            say!("\n{}:", parts.join(", "));
+        }
+        let fetches = read_fetches(submissions, store)?;
+        say!("{}", table(submissions, matches, student_files, rubric, parts, &fetches).trim_end());
+        for line in &matches.details {
+            say!("{}", one_line(line));
+        }
+        for note in notes(submissions, matches, rubric, parts, choices) {
+            note!("{note}");
+        }
+    }
     for rule in &describe_rules(rubric) {
         say!("{rule}");
-    }
-    for line in &matches.details {
-        say!("{}", one_line(line));
-    }
-    for note in notes(contents, matches, rubric, parts, choices) {
-        note!("{note}");
     }
     Ok(())
 }
@@ -50,11 +52,11 @@ pub fn print(
 /// # Errors
 /// Returns an error if a record of fetches is damaged.
 pub fn read_fetches(
-    contents: &ClassContents,
+    submissions: &[Submission],
     store: &Store,
 ) -> Result<BTreeMap<String, Fetches>, CliError> {
     let mut by_id = BTreeMap::new();
-    for submission in &contents.submissions {
+    for submission in submissions {
         if let Some(fetches) = store.fetches(submission)? {
             by_id.insert(submission.id.clone(), fetches);
         }
@@ -64,7 +66,7 @@ pub fn read_fetches(
 
 /// Returns the notes about times, and about the flags that staff have not decided yet.
 pub fn notes(
-    contents: &ClassContents,
+    submissions: &[Submission],
     matches: &MatchedClass,
     rubric: &Rubric,
     parts: &[String],
@@ -72,8 +74,8 @@ pub fn notes(
 ) -> Vec<String> {
     // A gradebook has these notes even without results.
     let mut rows = Vec::new();
-    for student in with_unlisted(matches, &contents.submissions) {
-        let Some(submission) = submission_of(&student, contents) else { continue };
+    for student in with_unlisted(matches, submissions) {
+        let Some(submission) = submission_of(&student, submissions) else { continue };
         let mut member = Member { id: student.person.id.clone(), ..Member::default() };
         for part in parts.iter().filter(|part| counts_for(&student.person, part)) {
             member.record_submission(part, &student.person, submission, rubric);
@@ -95,9 +97,10 @@ pub fn notes(
 }
 
 /// Returns one line for each student, and one for each submission that matches no student. It says
-/// for each deadline of these parts how late the submission is.
+/// for each deadline of these parts how late the submission is. The other versions that may count
+/// follow, one per line.
 pub fn table(
-    contents: &ClassContents,
+    submissions: &[Submission],
     matches: &MatchedClass,
     student_files: &StudentFiles,
     rubric: &Rubric,
@@ -105,7 +108,7 @@ pub fn table(
     fetches: &BTreeMap<String, Fetches>,
 ) -> String {
     // The stand-ins for unmatched submissions follow the class list. Label them with `?`.
-    let mut students = with_unlisted(matches, &contents.submissions);
+    let mut students = with_unlisted(matches, submissions);
     for unlisted in &mut students[matches.people.len()..] {
         unlisted.person.id = "?".to_owned();
     }
@@ -113,13 +116,16 @@ pub fn table(
     let mut rows = Vec::new();
     for student in &students {
         let label = one_line(format!("{}  {}", student.person.id, student.person.name).trim_end());
-        let mut description = match submission_of(student, contents) {
+        let mut earlier = Vec::new();
+        let mut description = match submission_of(student, submissions) {
             None => "nothing".to_owned(),
             Some(submission) => {
                 let person = &student.person;
                 let fetches = fetches.get(&submission.id);
+                let team = team_of(submission, &students, rubric, parts);
+                earlier = candidates(submission, &team, fetches, student_files, rubric);
                 describe(submission, student_files, rubric)
-                    + &describe_deadlines(person, submission, fetches, student_files, rubric, parts)
+                    + &describe_deadlines(person, submission, &earlier, rubric, parts)
             }
         };
         if !student.person.group.is_empty() {
@@ -128,7 +134,14 @@ pub fn table(
         if let Some(standing) = student.person.standing.describe() {
             description += &format!(". {standing}");
         }
-        rows.push([label, description]);
+        rows.push([label.clone(), description]);
+        for Candidate { version, name, .. } in earlier.iter().rev() {
+            let time = format_time(&rubric.time_zone(), version.time);
+            rows.push([
+                label.clone(),
+                one_line(&format!("  or {name}, {time} by {}", version.source)),
+            ]);
+        }
     }
     raftlab_table::render(&[raftlab_table::LEFT], &rows)
 }
@@ -139,10 +152,10 @@ fn counts_for(person: &Person, part: &str) -> bool {
 
 fn submission_of<'a>(
     student: &MatchedStudent,
-    contents: &'a ClassContents,
+    submissions: &'a [Submission],
 ) -> Option<&'a Submission> {
     let id = student.submission.as_ref()?;
-    contents.submissions.iter().find(|submission| submission.id == *id)
+    submissions.iter().find(|submission| submission.id == *id)
 }
 
 /// Lists the deadlines, late rules, teams and seeds as they were read from the rubric, one per
@@ -190,7 +203,7 @@ pub fn describe_rules(rubric: &Rubric) -> Vec<String> {
 /// Describes a submission: its name, time and contents.
 fn describe(submission: &Submission, student_files: &StudentFiles, rubric: &Rubric) -> String {
     let extracted = intake::extract(submission, student_files);
-    let name = submission.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let name = name_of(submission);
     let time = submission.submitted().map(|submitted| {
         format!(", {} by {}", format_time(&rubric.time_zone(), submitted.time), submitted.source)
     });
@@ -207,8 +220,7 @@ fn describe(submission: &Submission, student_files: &StudentFiles, rubric: &Rubr
 fn describe_deadlines(
     person: &Person,
     submission: &Submission,
-    fetches: Option<&Fetches>,
-    student_files: &StudentFiles,
+    earlier: &[Candidate],
     rubric: &Rubric,
     parts: &[String],
 ) -> String {
@@ -221,12 +233,11 @@ fn describe_deadlines(
     }
 
     let zone = rubric.time_zone();
-    let history = OnceCell::new();
     let mut text = String::new();
     for ((due, deadline), group) in &groups {
         let names = group_prefix(group, parts);
         let extension_note = if *due > *deadline + rubric.grace { " (extended)" } else { "" };
-        let verdict = describe_lateness(submission, fetches, *due, &zone, student_files, &history);
+        let verdict = describe_lateness(submission, earlier, *due, &zone);
         text += &format!("; {names}due {}{extension_note}: {verdict}", format_time(&zone, *due));
     }
     if let Some(days) = person.late_days {
@@ -252,14 +263,12 @@ fn group_prefix(group: &[&str], parts: &[String]) -> String {
     names.join(", ") + " "
 }
 
-/// Says whether a submission meets a deadline. Its `history` is read only if it is late.
+/// Says whether a submission meets a deadline.
 fn describe_lateness(
     submission: &Submission,
-    fetches: Option<&Fetches>,
+    earlier: &[Candidate],
     due: Timestamp,
     zone: &TimeZone,
-    student_files: &StudentFiles,
-    history: &OnceCell<Option<History>>,
 ) -> String {
     let late = match submission.submitted_at.map(|time| days_late(zone, due, time)) {
         None if submission.marked_late => return "late by an unknown time".to_owned(),
@@ -272,36 +281,92 @@ fn describe_lateness(
         Some(days) => format!("{days} days late"),
     };
 
-    let history = history.get_or_init(|| History::for_submission(submission, student_files));
-    let on_time = history
-        .as_ref()
-        .and_then(|history| last_version_before(history, fetches, due, student_files));
-    let Some((files, time)) = on_time else { return late };
+    let on_time = Vec::from_iter(earlier.iter().filter(|other| other.version.time <= due));
+    let Some(last) = on_time.last() else { return late };
+    let kind = if last.version.commit.is_some() { "commit" } else { "upload" };
+    let time = format_time(zone, last.version.time);
+    if last.has_newest_files {
+        return format!("on time, unchanged since the {kind} of {time}");
+    }
+    let others = if on_time.len() > 1 { " or an earlier one" } else { "" };
+    format!("{late}, unless the {kind} of {time}{others} earns as much")
+}
 
-    let time = format_time(zone, time);
-    if files == intake::extract(submission, student_files).files {
-        format!("on time, unchanged since the commit of {time}")
-    } else {
-        format!("{late}, unless the commit of {time} earns as much")
+fn name_of(upload: &Submission) -> String {
+    match &upload.commit {
+        Some(commit) => format!("commit {commit:.8} of {}", upload.platform_name),
+        None => upload.platform_name.clone(),
     }
 }
 
-/// Returns the files and the time of the last commit before a deadline.
-fn last_version_before(
-    history: &History,
-    fetches: Option<&Fetches>,
-    due: Timestamp,
-    student_files: &StudentFiles,
-) -> Option<(Files, Timestamp)> {
-    // As in a real run, a commit counts no earlier than the last fetch that lacked it.
-    let mut commits = history.lines().concat();
-    if let Some(fetches) = fetches {
-        for commit in &mut commits {
-            fetches.correct(commit);
+/// A version that may count instead of the newest.
+struct Candidate {
+    version: SubmissionTime,
+    name: String,
+    has_newest_files: bool,
+}
+
+/// Returns the students for whom a submission counts, with their deadlines.
+fn team_of(
+    submission: &Submission,
+    students: &[MatchedStudent],
+    rubric: &Rubric,
+    parts: &[String],
+) -> Vec<Member> {
+    let mut team = Vec::new();
+    for student in students.iter().filter(|own| own.submission.as_ref() == Some(&submission.id)) {
+        let mut member = Member { submission: student.submission.clone(), ..Member::default() };
+        for part in parts {
+            member.record_submission(part, &student.person, submission, rubric);
         }
+        team.push(member);
+    }
+    team
+}
+
+/// Returns the earlier versions of a late submission that a run considers, oldest first.
+fn candidates(
+    submission: &Submission,
+    team: &[Member],
+    fetches: Option<&Fetches>,
+    list: &StudentFiles,
+    rubric: &Rubric,
+) -> Vec<Candidate> {
+    let parts = BTreeSet::from_iter(team.iter().flat_map(|member| member.late.keys()));
+    let Some(newest) = submission.submitted_at.filter(|_| !parts.is_empty()) else {
+        return Vec::new();
+    };
+    let uploads = earlier_uploads(submission, list);
+    let (history, commits) = History::for_grading(submission, list).ok().flatten().unzip();
+    let mut timeline = Timeline {
+        commits: commits.unwrap_or_default(),
+        uploads: uploads.iter().filter_map(Submission::submitted).collect(),
+    };
+    if let Some(fetches) = fetches {
+        timeline.correct(fetches);
     }
 
-    let commit = commits.into_iter().find(|commit| commit.time <= due)?;
-    let extracted = history.files(commit.commit.as_ref()?, student_files)?;
-    Some((extracted.files, commit.time))
+    let mut versions = Vec::new();
+    for due in parts.iter().filter_map(|part| Deadlines::new(rubric, team, &submission.id, part)) {
+        versions.extend(due.candidates(&timeline, newest, &|_| false));
+    }
+    versions.sort_by_key(|version| (version.time, version.commit.clone()));
+    versions.dedup();
+
+    let newest_files = intake::extract(submission, list).files;
+    let mut candidates = Vec::new();
+    for version in versions {
+        let upload = uploads.iter().rfind(|upload| upload.submitted().as_ref() == Some(&version));
+        let (name, files) = match (upload, &history, &version.commit) {
+            (Some(upload), ..) => (name_of(upload), intake::extract(upload, list).files),
+            (None, Some(history), Some(id)) => {
+                (format!("commit {id:.8}"), history.lab_files(id, list).unwrap_or_default())
+            }
+            _ => continue,
+        };
+        if !files.is_empty() {
+            candidates.push(Candidate { version, name, has_newest_files: files == newest_files });
+        }
+    }
+    candidates
 }

@@ -13,6 +13,7 @@ pub mod doctor;
 pub mod dry_run;
 pub mod example;
 pub mod graded_code;
+pub mod import;
 pub mod locked;
 pub mod publish;
 pub mod regrade;

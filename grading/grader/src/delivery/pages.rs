@@ -11,16 +11,17 @@ use crate::disk::{ensure_empty, ensure_not_input};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::intake::{self, Identity, Platform, Submission};
+use crate::hand_ins::{Class, imports};
+use crate::intake::{Identity, Platform, Submission};
 use crate::page;
 use crate::people::{self, Adjustment, ClassList, Index};
-use crate::report::spreadsheet::escape_formula;
 use crate::report::{summary, visible};
 use crate::runner::seeds;
 use crate::say::some_of;
+use crate::text::escape_formula;
 use labs::error::CliError;
 use labs::files::{self, Files};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -46,12 +47,18 @@ pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
             write_folder(&gradebook, pages, arguments.out.as_deref().unwrap_or(Path::new("pages")))
         }
         Some(class) => {
-            let known = RunState::load(&store)?.names;
-            let contents = intake::find_again(class, &known).map_err(CliError::usage)?;
+            let state = RunState::load(&store)?;
+            let contents = Class::open(class, &state.names).map_err(CliError::usage)?.loose;
+            if contents.submissions.is_empty() {
+                return Err(CliError::usage(
+                    "this class has only imports. Name the download of one assignment instead",
+                ));
+            }
+            let listed = imports::students_by_upload(&state.inputs.locate(&store).class)?;
             let path = arguments.out.as_deref().unwrap_or(Path::new("pages.zip"));
             ensure_not_input(path, class, "the submissions")?;
             let feedback = Feedback { rows: visible::for_students(&store, &gradebook)?, pages };
-            write_upload_archive(&gradebook, &feedback, &contents.submissions, path)
+            write_upload_archive(&gradebook, &feedback, &contents.submissions, &listed, path)
         }
     }
 }
@@ -164,16 +171,20 @@ struct Feedback {
     pages: Vec<Vec<u8>>,
 }
 
-/// Writes an archive that can be uploaded to the platform.
+/// Writes an archive that can be uploaded to the platform. `listed` has the student of each upload
+/// that was imported.
 fn write_upload_archive(
     gradebook: &Gradebook,
     feedback: &Feedback,
     submissions: &[Submission],
+    listed: &BTreeMap<String, String>,
     path: &Path,
 ) -> Result<ExitCode, CliError> {
     let people = gradebook.rows.iter().map(|row| row.member.listed_person()).collect();
     let roster = ClassList { people, ..ClassList::default() };
     let index = Index::new(&roster.people);
+    let everybody =
+        Index::new(&Vec::from_iter(gradebook.rows.iter().map(|row| row.member.person())));
     let unmatched = people::link(Some(&roster), submissions).unmatched;
 
     let mut archive = Files::new();
@@ -185,7 +196,13 @@ fn write_upload_archive(
         // A submission that the run would not assign can be that of a student's namesake, who must
         // not get the student's page.
         let mut readers = submitters(&index, submission);
-        if readers.is_empty() || unmatched.contains(&submission.id) {
+        if let Some(student) = listed.get(&submission.platform_name) {
+            // Everybody in a group on Canvas can read the page of the member who uploaded.
+            let owners = everybody.resolve_owners(student);
+            if owners.is_empty() || !owners.is_subset(&readers) {
+                readers = owners;
+            }
+        } else if readers.is_empty() || unmatched.contains(&submission.id) {
             readers = credited(gradebook, submission);
         }
         let Some(page) = page_for(feedback, &readers) else { continue };

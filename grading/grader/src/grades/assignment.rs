@@ -18,6 +18,8 @@ struct Run<'a> {
     submissions: &'a [Submission],
     /// The parts that it grades.
     parts: &'a [String],
+    /// See [`MatchedClass::is_complete`].
+    is_complete: bool,
     /// The members after the last run.
     previous: &'a [Member],
     /// The IDs in today's class list, and those of unlisted submissions.
@@ -41,7 +43,15 @@ pub(super) fn update(
     for student in store.students()? {
         graded.insert(student.id, student.parts.into_keys().collect());
     }
-    let run = Run { rubric, submissions, parts, previous: &previous, ids, graded };
+    let run = Run {
+        rubric,
+        submissions,
+        parts,
+        is_complete: matches.is_complete,
+        previous: &previous,
+        ids,
+        graded,
+    };
 
     let mut members = Vec::new();
     let mut former_ids = BTreeMap::new();
@@ -115,7 +125,9 @@ impl<'a> Run<'a> {
         for part in self.parts {
             if let Some(id) = &student.submission {
                 member.assign(part, Some(id));
-            } else if self.downloaded(member.submission_for(part)).is_some() {
+            } else if self.downloaded(member.submission_for(part)).is_some()
+                || (self.is_complete && member.submission.is_some())
+            {
                 // The submission is no longer this student's. One that is merely missing from the
                 // download still counts.
                 member.assign(part, None);

@@ -48,6 +48,9 @@ pub fn correct_time(
     store: &Store,
     student_files: &StudentFiles,
 ) -> Result<(), CliError> {
+    for upload in &mut submission.earlier {
+        correct_time(upload, store, student_files)?;
+    }
     // A history that cannot be read is reported when it is graded.
     if let Some(fetches) = store.fetches(submission)?
         && let Some(history) = History::for_submission(submission, student_files)

@@ -4,22 +4,26 @@
 //! day. A version is skipped if it could not count even with full points.
 //!
 //! An earlier version can earn more than the newest because it has a smaller late penalty. The
-//! versions come in *lines of development*, which are lists such as the commits of one branch. The
-//! versions worth grading are the *candidates*.
+//! versions worth grading are the *candidates*. Uploads and commits follow the same rule.
 
 use crate::grades::attempts::Attempt;
 use crate::grades::member::Member;
 use crate::grades::record::{Points, Student};
-use crate::intake::SubmissionTime;
+use crate::intake::{Concern, Flag, SubmissionTime, Timeline};
 use crate::people::{Rubric, add_days, days_late, is_before_last_day};
 use jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The last late day whose version is graded.
 const MAX_LATE_DAYS: u64 = 60;
+/// The most lines of work that are graded for one deadline or late day.
+const MAX_LINES: usize = 10;
+
+/// Selects the versions that cannot count.
+type Skipped<'a> = &'a dyn Fn(&SubmissionTime) -> bool;
 
 /// The deadlines of one part of a submission. The members of a team may have different ones.
-struct Deadlines<'a> {
+pub(crate) struct Deadlines<'a> {
     rubric: &'a Rubric,
     /// Each team member's deadline, and the course's own, so that an extension only adds
     /// candidates. All include the grace period.
@@ -31,7 +35,7 @@ struct Deadlines<'a> {
 impl<'a> Deadlines<'a> {
     /// Returns the deadlines that these members have for a part of a submission; `None` if there
     /// are none.
-    fn new(
+    pub(crate) fn new(
         rubric: &'a Rubric,
         members: &[Member],
         submission: &str,
@@ -50,21 +54,46 @@ impl<'a> Deadlines<'a> {
         Some(Deadlines { rubric, due, budget })
     }
 
-    /// Selects from the versions in each line of development, oldest first. `newest` is when the
-    /// submission was handed in.
-    fn candidates(&self, lines: &[Vec<SubmissionTime>], newest: Timestamp) -> Vec<SubmissionTime> {
+    /// Returns each deadline, and the end of each late day, before the `newest` version.
+    fn cutoffs(&self, newest: Timestamp) -> Vec<Timestamp> {
         let zone = self.rubric.time_zone();
-
-        // Take the last version before each deadline, and before the end of each late day.
-        let mut candidates = Vec::new();
+        let mut cutoffs = Vec::new();
         for due in &self.due {
-            for days in 0..=MAX_LATE_DAYS {
-                let end = add_days(&zone, *due, days as f64);
-                if end >= newest {
-                    break;
-                }
-                candidates.extend(lines.iter().filter_map(|line| last_version(line, end)).cloned());
-            }
+            let ends = (0..=MAX_LATE_DAYS).map(|days| add_days(&zone, *due, days as f64));
+            cutoffs.extend(ends.take_while(|end| *end < newest));
+        }
+        cutoffs
+    }
+
+    /// Returns a flag if a cutoff has more lines of work than are graded.
+    pub(crate) fn check_lines(
+        &self,
+        part: &str,
+        timeline: &Timeline,
+        newest: Timestamp,
+        skipped: Skipped<'_>,
+    ) -> Option<Flag> {
+        let mut lines =
+            self.cutoffs(newest).into_iter().map(|end| timeline.last_before(end, skipped));
+        let lines = lines.find(|lines| lines.len() > MAX_LINES)?;
+        let message = format!(
+            "{} lines of work were merged after a deadline or late day, but only {MAX_LINES} are graded.",
+            lines.len()
+        );
+        let commits = lines.into_iter().skip(MAX_LINES).take(MAX_LINES).collect();
+        Some(Flag { message, concern: Concern::Lines(part.to_owned()), commits })
+    }
+
+    /// Returns the last versions before each cutoff, oldest first.
+    pub(crate) fn candidates(
+        &self,
+        timeline: &Timeline,
+        newest: Timestamp,
+        skipped: Skipped<'_>,
+    ) -> Vec<SubmissionTime> {
+        let mut candidates = Vec::new();
+        for end in self.cutoffs(newest) {
+            candidates.extend(timeline.last_before(end, skipped).into_iter().take(MAX_LINES));
         }
 
         candidates
@@ -111,12 +140,6 @@ impl<'a> Deadlines<'a> {
     }
 }
 
-/// Returns the last version in a line of development up to the time `end`.
-fn last_version(line: &[SubmissionTime], end: Timestamp) -> Option<&SubmissionTime> {
-    // Of commits from the same second, git lists the newest first, but `max_by_key` takes the last.
-    line.iter().rev().filter(|version| version.time <= end).max_by_key(|version| version.time)
-}
-
 /// What a graded version earns in one part, by itself and without a late penalty.
 struct Outcome {
     part: String,
@@ -158,7 +181,7 @@ struct Candidate {
 }
 
 /// Grades the versions that may count instead of the newest one, and returns them, oldest first.
-/// `lines` are the submission's lines of development. `grade` returns a version's results in these
+/// `grade` returns a version's results in these
 /// parts, or `None` if it has no files.
 ///
 /// # Errors
@@ -167,7 +190,8 @@ pub fn grade_versions<E>(
     rubric: &Rubric,
     members: &[Member],
     newest: &Attempt,
-    lines: &[Vec<SubmissionTime>],
+    timeline: &Timeline,
+    skipped: Skipped<'_>,
     mut grade: impl FnMut(&SubmissionTime, &[String]) -> Result<Option<Student>, E>,
 ) -> Result<Vec<Attempt>, E> {
     let Student { id, parts: results } = &newest.results;
@@ -181,7 +205,7 @@ pub fn grade_versions<E>(
     // Collect the candidates of all parts, so that each version is graded only once.
     let mut versions: BTreeMap<_, Candidate> = BTreeMap::new();
     for (&part, deadlines) in &deadlines {
-        for version in deadlines.candidates(lines, newest.submitted.time) {
+        for version in deadlines.candidates(timeline, newest.submitted.time, skipped) {
             let key = (version.time, version.commit.clone());
             let candidate = versions.entry(key).or_insert(Candidate { version, parts: Vec::new() });
             candidate.parts.push(part.clone());
@@ -226,11 +250,11 @@ pub fn grade_versions_and_own_work<E>(
     rubric: &Rubric,
     members: &[Member],
     newest: &Attempt,
-    lines: &[Vec<SubmissionTime>],
+    timeline: &Timeline,
     is_copy: impl Fn(&str, &SubmissionTime) -> bool,
     mut grade: impl FnMut(&SubmissionTime, &[String]) -> Result<Option<Student>, E>,
 ) -> Result<Vec<Attempt>, E> {
-    let mut attempts = grade_versions(rubric, members, newest, lines, &mut grade)?;
+    let mut attempts = grade_versions(rubric, members, newest, timeline, &|_| false, &mut grade)?;
     for part in newest.results.parts.keys() {
         // Skip the part unless one of its graded versions is a copy.
         let has_copy = attempts.iter().chain([newest]).any(|attempt| {
@@ -240,29 +264,21 @@ pub fn grade_versions_and_own_work<E>(
             continue;
         }
 
-        // Remove the copies, and find the newest version that remains.
-        let mut own_lines = lines.to_vec();
-        for line in &mut own_lines {
-            line.retain(|version| !is_copy(part, version));
+        // Grade the last own work of each line as if it were the newest, and the versions before it.
+        let skipped = &|version: &SubmissionTime| is_copy(part, version);
+        let mut own = Vec::new();
+        if skipped(&newest.submitted) {
+            for version in timeline.last_before(Timestamp::MAX, skipped).into_iter().take(MAX_LINES)
+            {
+                let results = grade(&version, std::slice::from_ref(part))?;
+                own.extend(results.map(|results| Attempt::new(version, results)));
+            }
+            attempts.extend(own.clone());
         }
-        let newest_own = if is_copy(part, &newest.submitted) {
-            own_lines.iter().flatten().rev().max_by_key(|version| version.time)
-        } else {
-            Some(&newest.submitted)
-        };
-        let Some(submitted) = newest_own.cloned() else { continue };
-
-        // Grade it as if it were the newest, together with the versions before it.
-        let mut own = Attempt::new(submitted, newest.results.clone());
-        own.results.parts.retain(|name, _| name == part);
-        if own.submitted != newest.submitted {
-            let Some(results) = grade(&own.submitted, std::slice::from_ref(part))? else {
-                continue;
-            };
-            own.results = results;
-            attempts.push(own.clone());
-        }
-        attempts.extend(grade_versions(rubric, members, &own, &own_lines, &mut grade)?);
+        let mut last =
+            own.into_iter().max_by_key(|own| own.submitted.time).unwrap_or(newest.clone());
+        last.results.parts.retain(|name, _| name == part);
+        attempts.extend(grade_versions(rubric, members, &last, timeline, skipped, &mut grade)?);
     }
     Ok(attempts)
 }

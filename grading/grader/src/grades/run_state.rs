@@ -206,19 +206,19 @@ impl RunState {
         merged.save(out)
     }
 
-    /// Records that a part is about to be graded for these submissions, which are among the
-    /// [inputs](Self::inputs).
+    /// Records that a part is about to be graded for these submissions, each with the hash of its
+    /// lab files.
     pub fn plan(
         &mut self,
         part: &str,
         conditions: GradingConditions,
         tests: &[Test],
-        ids: &[String],
+        hashes: &BTreeMap<String, String>,
     ) {
         // Add the submissions to those of earlier runs.
         let previous_plan = self.parts.remove(part);
         let mut submissions = previous_plan.map(|plan| plan.submissions).unwrap_or_default();
-        for (id, files) in self.inputs.submissions.iter().filter(|(id, _)| ids.contains(id)) {
+        for (id, files) in hashes {
             submissions
                 .insert(id.clone(), Expected { files: files.clone(), seeds: conditions.seeds });
         }

@@ -2,7 +2,7 @@
 
 use super::collect::Collector;
 use super::extracted::ExtractedFiles;
-use super::flags::Flag;
+use super::flags::{Concern, Flag};
 use super::git::RepositoryError;
 use super::repository::Repository;
 use super::submission::{Piece, Submission};
@@ -32,6 +32,7 @@ pub(super) fn check_superseded(
     graded: &ExtractedFiles,
     student_files: &StudentFiles,
 ) -> Option<Flag> {
+    let mut untimed = None;
     let used = names::display_name(&submission.platform_name);
     for upload in submission.earlier.iter().rev() {
         let earlier = extract(upload, student_files);
@@ -47,8 +48,12 @@ pub(super) fn check_superseded(
                 "{used} was graded, but {name} has other code, and may be newer."
             )));
         }
+        if upload.submitted_at.is_none() && !upload.marked_late && !earlier.files.is_empty() {
+            let message = format!("{name} may have been on time, but its time is unknown.");
+            untimed = Some(Flag::new(message, Concern::Untimed));
+        }
     }
-    None
+    untimed.filter(|_| submission.submitted_at.is_some())
 }
 
 /// Extracts the files of one submission.
@@ -63,10 +68,11 @@ impl Reader<'_> {
     /// Reads the last commit of a repository, and the files and folders of anything else.
     fn read(&self) -> ExtractedFiles {
         let mut checkout = self.read_pieces(&self.submission.pieces);
-        let Some(opened) = self.submission.folder().and_then(Repository::at) else {
+        let Some(opened) = Repository::of(self.submission) else {
             return checkout;
         };
         match opened.and_then(|repository| self.read_commit(&repository, &repository.commit)) {
+            Ok(committed) if self.submission.commit.is_some() => committed,
             Ok(committed) => compare_with_checkout(committed, checkout),
             Err(RepositoryError::Failure(cause)) => {
                 // Hold it for review. The folder may differ from the commit, and grading it could

@@ -137,6 +137,7 @@ impl Submission {
             }],
             commit: None,
             earlier: Vec::new(),
+            is_listed: false,
         }
     }
 }
@@ -417,6 +418,7 @@ fn upload(class: &Path, latest: Vec<ParsedEntry>, notes: &mut Vec<String>) -> Su
         pieces: latest.into_iter().flat_map(into_pieces).collect(),
         commit: None,
         earlier: Vec::new(),
+        is_listed: false,
     };
     submission.set_zone(&TimeZone::system());
     submission

@@ -90,6 +90,28 @@ impl Flag {
         self.message = message;
     }
 
+    /// Says that `source` contradicts a `listed` time.
+    pub(crate) fn other_time(listed: Timestamp, other: Timestamp, source: &str) -> Flag {
+        let message = format!(
+            "The list of times says {}. {source} says {}.",
+            format_time(listed),
+            format_time(other)
+        );
+        Flag::new(message, Concern::Lateness { other: Some(other) })
+    }
+
+    /// Says that a list has given this time to other files before.
+    pub(crate) fn reused_time(listed: Timestamp) -> Flag {
+        Flag::maybe_later(&format!(
+            "The list of times says {}, as it did for other files, so it may be out of date.",
+            format_time(listed)
+        ))
+    }
+
+    pub(crate) fn maybe_later(message: &str) -> Flag {
+        Flag::new(message.to_owned(), Concern::Lateness { other: None })
+    }
+
     pub(super) fn version(message: String) -> Flag {
         Flag::new(message, Concern::Version)
     }

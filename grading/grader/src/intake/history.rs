@@ -10,14 +10,14 @@ use super::extract::{Reader, check_superseded, extract};
 use super::extracted::ExtractedFiles;
 use super::flags::Flag;
 use super::git::RepositoryError;
-use super::repository::{self, Parents, Repository};
+use super::numbered::SETTINGS_FILE;
+use super::repository::{self, Repository};
 use super::submission::{Platform, Submission, SubmissionTime, TimeSource};
+use super::timeline::Commit;
 use super::{history_flags, unpack};
+use anyhow::Context;
 use labs::files::Files;
 use labs::student_files::StudentFiles;
-
-/// Two lists of commits: those of the branch itself, and all its ancestors. See [`History::lines`].
-type Lines = [Vec<SubmissionTime>; 2];
 
 /// The commits of a submission.
 pub struct History {
@@ -40,7 +40,7 @@ impl History {
         History::open(submission, student_files).ok()?
     }
 
-    /// Like [`History::for_submission`], together with its [lines](History::lines).
+    /// Like [`History::for_submission`], together with its commits, the graded one first.
     ///
     /// # Errors
     /// Returns an error if the machine may be at fault, because a commit that was on time could then
@@ -48,7 +48,7 @@ impl History {
     pub fn for_grading(
         submission: &Submission,
         student_files: &StudentFiles,
-    ) -> Result<Option<(History, Lines)>, RepositoryError> {
+    ) -> Result<Option<(History, Vec<Commit>)>, RepositoryError> {
         if !submission.has_commit_time() {
             return Ok(None);
         }
@@ -57,8 +57,8 @@ impl History {
             Ok(None) | Err(RepositoryError::Defect(_)) => return Ok(None),
             Err(failure) => return Err(failure),
         };
-        let lines = history.read_lines()?;
-        Ok(Some((history, lines)))
+        let commits = history.repository.commits()?;
+        Ok(Some((history, commits)))
     }
 
     /// Returns the history of a submission, wherever its time comes from; `None` if it has none.
@@ -79,7 +79,7 @@ impl History {
     fn on_disk(submission: &Submission) -> Option<Result<History, RepositoryError>> {
         let history =
             |repository| History { repository, submission: submission.clone(), _copy: None };
-        Some(Repository::at(submission.folder()?)?.map(history))
+        Some(Repository::of(submission)?.map(history))
     }
 
     /// Finds the commit that a revision names, such as `1f3c9e2`, `v1` or `origin/main~2`.
@@ -111,17 +111,6 @@ impl History {
         let committed = history.read(&history.repository.commit, student_files)?;
         let is_graded = committed.review_reason.is_none() && committed.files == graded.files;
         if is_graded { Ok(Some(history)) } else { Ok(None) }
-    }
-
-    /// Returns two lines of development: the commits of the branch itself, and all its ancestors.
-    /// Either may have the version that a student had at some time. The second also contains merged
-    /// branches, but those may be the instructor's.
-    pub fn lines(&self) -> Lines {
-        self.read_lines().unwrap_or_default()
-    }
-
-    fn read_lines(&self) -> Result<Lines, RepositoryError> {
-        Ok([self.repository.commits(Parents::First)?, self.repository.commits(Parents::All)?])
     }
 
     /// Returns the student files of a commit; `None` if it has none, or cannot be read.
@@ -181,10 +170,31 @@ impl Submission {
         self.submitted().is_some_and(|submitted| submitted.source.is_repository())
     }
 
-    /// Extracts the student files, and sets the submission's flags.
+    /// Returns whether the platform lets students choose the upload that counts, as Gradescope and
+    /// Submitty do.
+    pub(crate) fn is_students_choice(&self) -> bool {
+        self.platform == Platform::Gradescope
+            || self.pieces.iter().any(|piece| piece.name == SETTINGS_FILE)
+            || self.folder().is_some_and(|folder| folder.join(SETTINGS_FILE).is_file())
+    }
+
+    /// Makes a revision the last commit of a repository.
+    pub(crate) fn set_commit(&mut self, revision: &str) -> anyhow::Result<()> {
+        let history = History::on_disk(self)
+            .context("these files are not a repository. Clear the cell in the column `commit`")??;
+        let version = history
+            .resolve(revision)
+            .with_context(|| format!("cannot find the commit `{revision}`"))?;
+        self.set_time(version.time, version.source);
+        self.commit = version.commit;
+        Ok(())
+    }
+
+    /// Extracts the student files, and adds to the submission's flags.
     pub fn inspect(&mut self, student_files: &StudentFiles) -> ExtractedFiles {
         let extracted = extract(self, student_files);
-        self.flags.clone_from(&extracted.flags);
+        self.flags.extend(self.earlier.iter().flat_map(|upload| upload.flags.clone()));
+        self.flags.extend(extracted.flags.clone());
         self.flags.extend(check_superseded(self, &extracted, student_files));
 
         let history = match History::on_disk(self) {
@@ -192,7 +202,7 @@ impl Submission {
             Some(history) => history.ok(),
             None => History::for_submission(self, student_files),
         };
-        if let Some(history) = history {
+        if let Some(history) = history.filter(|_| self.commit.is_none()) {
             self.flags.extend(history_flags::in_history(&history.repository, self, student_files));
         }
         extracted

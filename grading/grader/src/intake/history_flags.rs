@@ -6,7 +6,7 @@ use super::flags::{Concern, Flag, format_time};
 use super::git::RepositoryError;
 use super::lfs;
 use super::names::display_name;
-use super::repository::{Change, Parents, Repository};
+use super::repository::{Change, Repository};
 use super::submission::Submission;
 use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,8 +143,9 @@ fn on_other_branches(
         repository.branches.iter().map(|(name, tip)| (tip, name)).collect();
     tips.remove(&repository.commit);
     if tips.len() > MAX_BRANCHES {
-        let commits = repository.commits(Parents::All).unwrap_or_default();
-        let merged: BTreeSet<String> = commits.into_iter().filter_map(|time| time.commit).collect();
+        let commits = repository.commits().unwrap_or_default();
+        let merged: BTreeSet<String> =
+            commits.into_iter().filter_map(|commit| commit.version.commit).collect();
         tips.retain(|tip, _| !merged.contains(*tip));
     }
     if tips.len() > MAX_BRANCHES {

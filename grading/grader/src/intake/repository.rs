@@ -12,7 +12,8 @@ use super::folder::{Folder, Kind};
 use super::git::{Git, MAX_OUTPUT_BYTES, Process, RepositoryError};
 use super::git_dir;
 use super::refs::{Branches, Head, Refs, parse_object_id};
-use super::submission::{SubmissionTime, TimeSource};
+use super::submission::{Submission, SubmissionTime, TimeSource};
+use super::timeline::Commit;
 use jiff::Timestamp;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -38,14 +39,6 @@ pub(super) struct Repository {
     /// See [`Head::guessed_branch`].
     pub(super) guessed_branch: Option<String>,
     pub(super) branches: Branches,
-}
-
-/// Which parents of a merge to follow.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Parents {
-    /// Only the branch that was merged into.
-    First,
-    All,
 }
 
 /// A file in a commit.
@@ -78,6 +71,15 @@ impl Repository {
     /// Opens the repository in a folder. Returns `None` if there is none.
     pub(super) fn at(path: &Path) -> Option<Result<Repository>> {
         Some(git_dir::find(path)?.and_then(|git_path| Repository::open(&git_path)))
+    }
+
+    /// Opens a submission that is a repository, at the commit that was handed in.
+    pub(super) fn of(submission: &Submission) -> Option<Result<Repository>> {
+        let mut opened = Repository::at(submission.folder()?)?;
+        if let (Ok(repository), Some(commit)) = (&mut opened, &submission.commit) {
+            repository.commit.clone_from(commit);
+        }
+        Some(opened)
     }
 
     fn open(git_path: &Path) -> Result<Repository> {
@@ -140,7 +142,7 @@ impl Repository {
     /// Finds a commit by its ID or by that of a tag.
     fn find_commit(&self, id: &str) -> Result<SubmissionTime> {
         let line = self.git.output(&["rev-list", "--timestamp", "--no-walk", id, "--"])?;
-        parse_commit(&line).ok_or_else(|| RepositoryError::defect(NOT_A_COMMIT))
+        Ok(parse_commit(&line).ok_or_else(|| RepositoryError::defect(NOT_A_COMMIT))?.version)
     }
 
     /// Returns the commits in a range that change one of these paths, newest first, without merges
@@ -179,13 +181,9 @@ impl Repository {
 
     /// Returns the last commit and its ancestors, newest first. In a damaged repository, these are
     /// the ones that can be read; [`Repository::check_complete`] reports the damage.
-    pub(super) fn commits(&self, parents: Parents) -> Result<Vec<SubmissionTime>> {
-        let mut arguments = vec!["rev-list", "--timestamp", "--max-count=10000"];
-        if parents == Parents::First {
-            arguments.push("--first-parent");
-        }
-        arguments.extend([&self.commit, "--"]);
-
+    pub(super) fn commits(&self) -> Result<Vec<Commit>> {
+        let arguments =
+            ["rev-list", "--timestamp", "--parents", "--max-count=10000", &self.commit, "--"];
         let (process, _, mut stdout) = self.git.start(&arguments)?;
         let mut lines = String::new();
         stdout.read_to_string(&mut lines).map_err(|error| process.failure(error))?;
@@ -321,10 +319,12 @@ fn parse_change(text: &str) -> Option<Change> {
 }
 
 /// Parses a line of `git rev-list --timestamp`.
-fn parse_commit(line: &str) -> Option<SubmissionTime> {
-    let (seconds, id) = line.split_once(' ')?;
-    let time = Timestamp::from_second(seconds.parse().ok()?).ok()?;
-    Some(SubmissionTime { time, source: TimeSource::Commit, commit: Some(parse_object_id(id)?) })
+fn parse_commit(line: &str) -> Option<Commit> {
+    let mut words = line.split_whitespace();
+    let time = Timestamp::from_second(words.next()?.parse().ok()?).ok()?;
+    let commit = Some(parse_object_id(words.next()?)?);
+    let version = SubmissionTime { time, source: TimeSource::Commit, commit };
+    Some(Commit { version, parents: words.filter_map(parse_object_id).collect() })
 }
 
 /// Returns the error of a command whose output has ended too early. The rest of the files may be

@@ -45,6 +45,8 @@ pub struct Submission {
     pub commit: Option<String>,
     /// The other uploads of the same student or team, oldest first.
     pub earlier: Vec<Submission>,
+    /// Whether it is from the table of submissions, which has all uploads that may count.
+    pub is_listed: bool,
 }
 
 /// Where the time of a submission comes from.
@@ -179,8 +181,34 @@ impl Submission {
             self.platform == Platform::Canvas || self.submitters == other.submitters;
         match (self.submitted_at, other.submitted_at) {
             (Some(time), Some(other_time)) if time != other_time => time < other_time,
+            // Moodle gives the participants of each assignment new, higher numbers.
+            _ if self.participant().is_some() && self.id == other.id => {
+                self.participant() < other.participant()
+            }
             _ => has_same_numbering && (1..other.number).contains(&self.number),
         }
+    }
+
+    /// Returns Moodle's number for the submitter, which is valid for only one assignment.
+    pub(crate) fn participant(&self) -> Option<u64> {
+        let identity = self.submitters.first().filter(|_| self.platform == Platform::Moodle)?;
+        identity.identifiers.get(1)?.parse().ok()
+    }
+
+    /// Returns what the platform calls the submitters.
+    pub(crate) fn submitter_names(&self) -> String {
+        let names = self.submitters.iter().map(|identity| identity.identifiers.join(" / "));
+        Vec::from_iter(names).join(" + ")
+    }
+
+    /// Returns each upload by itself, oldest first.
+    pub(crate) fn into_uploads(mut self) -> Vec<Submission> {
+        let mut uploads = std::mem::take(&mut self.earlier);
+        for upload in &mut uploads {
+            upload.id.clone_from(&self.id);
+        }
+        uploads.push(self);
+        uploads
     }
 
     /// Replaces the time.

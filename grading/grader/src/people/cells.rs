@@ -1,11 +1,14 @@
 //! Cleans up table cells that were saved by a spreadsheet.
 
+use crate::dates::{self, ParsedDate};
 use anyhow::{Context, bail};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use unicode_normalization::UnicodeNormalization;
 
 /// Strips invisible content from a cell: unusual spaces, control characters, and the markers in
 /// `="00123"` and `'00123`, which keep numbers as text.
-pub(super) fn clean(cell: &str) -> String {
+pub(crate) fn clean(cell: &str) -> String {
     let cell: String = cell.nfc().filter(|ch| ch.is_whitespace() || !is_invisible(*ch)).collect();
     let cell = cell.split_whitespace().collect::<Vec<_>>().join(" ");
 
@@ -119,7 +122,21 @@ pub(super) fn parse_days(cell: &str) -> anyhow::Result<f64> {
 }
 
 /// Returns whether a cell is empty, or has a placeholder for a missing value.
-pub(super) fn is_empty(cell: &str) -> bool {
+pub(crate) fn is_empty(cell: &str) -> bool {
     ["", "-", "--", "n/a", "na", "nan", "none"]
         .contains(&deunicode::deunicode(cell).to_lowercase().as_str())
+}
+
+/// Parses a date with a time of day.
+pub(crate) fn parse_time(
+    cell: &str,
+    zone: &TimeZone,
+    order: Option<dates::Order>,
+) -> anyhow::Result<Timestamp> {
+    let cause = match dates::parse_cell(cell, zone, order) {
+        Ok(ParsedDate::Local(time) | ParsedDate::Exact(time)) => return Ok(time),
+        Ok(ParsedDate::Day(_)) => "the time of day is missing".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    bail!("invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59")
 }

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const SEPARATORS: [char; 3] = ['-', '_', ' '];
 
 /// A set of people, identified by their list indexes.
-pub(super) type People = BTreeSet<usize>;
+pub(crate) type People = BTreeSet<usize>;
 /// A map from a normalized word to the people it identifies.
 type PeopleByWord = BTreeMap<String, People>;
 
@@ -91,6 +91,28 @@ impl Index {
             .or_else(|| self.by_name(word))
             .or_else(|| self.groups.get(&normalize(word)));
         people.cloned().unwrap_or_default()
+    }
+
+    /// Resolves a cell of the table of submissions: a student, a team, or several with ` + ` between
+    /// them. Returns nobody if a name is unknown or ambiguous.
+    pub(crate) fn resolve_owners(&self, cell: &str) -> People {
+        let resolve = |word: &str| {
+            let identity = Identity { identifiers: vec![word.to_owned()] };
+            let by_id = self.course_ids.get(&normalize_id(word)).filter(|found| found.len() == 1);
+            let found = by_id.cloned().or_else(|| self.find(Platform::Plain, &identity).ok());
+            found.filter(|people| !people.is_empty())
+        };
+        let each: Option<Vec<People>> = cell.split(" + ").map(resolve).collect();
+        resolve(cell).unwrap_or_else(|| each.into_iter().flatten().flatten().collect())
+    }
+
+    /// Returns the cell that [`Index::resolve_owners`] reads as these people.
+    pub(crate) fn name_owners(&self, owners: &People, people: &[Person]) -> String {
+        let members = Vec::from_iter(owners.iter().map(|owner| &people[*owner]));
+        if members.len() > 1 && self.resolve_owners(&members[0].group) == *owners {
+            return members[0].group.clone();
+        }
+        Vec::from_iter(members.iter().map(|member| member.id.as_str())).join(" + ")
     }
 
     /// Returns the people with this name, which may have the form `Last, First`.
@@ -290,7 +312,7 @@ fn name_forms(name: &str) -> Vec<String> {
 
 /// Returns a name in every order in which a platform may write it: `Alice Brown` can also be
 /// `Brown, Alice`.
-fn name_rotations(name: &str) -> Vec<String> {
+pub(super) fn name_rotations(name: &str) -> Vec<String> {
     // Start from the last form, which is `First Last`.
     let name = name_forms(name).pop().unwrap_or_default();
     let parts: Vec<&str> = name.split_whitespace().collect();

@@ -20,6 +20,10 @@ pub struct MatchedClass {
     pub submitters: BTreeMap<String, BTreeSet<usize>>,
     /// The IDs of the submissions of each student or team that has several.
     pub related: BTreeSet<BTreeSet<String>>,
+    /// The IDs of each student's own submissions and those of their team.
+    pub candidates: Vec<BTreeSet<String>>,
+    /// Whether these are all submissions for the parts, as opposed to a download with only some.
+    pub is_complete: bool,
     /// Notes about ambiguous, shared, missing and duplicate submissions.
     pub notes: Vec<String>,
     /// What these notes and those of the lists leave out in a large class.
@@ -41,12 +45,39 @@ pub struct MatchedStudent {
 /// Finds each student's submission. Without a class list, the class consists of everyone who
 /// submitted.
 pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedClass {
-    let Some(roster) = roster else { return link_without_list(submissions) };
-    let mut matches = MatchedClass::default();
-    let mut notes = Notes { details: roster.details.clone(), ..Notes::default() };
+    let mut notes = Notes::default();
+    let mut advice = Notes::default();
+    let people = roster.map_or(&[][..], |roster| &roster.people);
+    let submitters = submitters::find(people, submissions, &mut notes, &mut advice);
+    notes.extend(advice);
+    link_owners(roster, submissions, submitters, notes)
+}
 
-    // Find who submitted what, and which of their groups share submissions.
-    let submitters = submitters::find(&roster.people, submissions, &mut notes);
+impl ClassList {
+    /// Returns a student together with the other members of their group.
+    pub(crate) fn team_of(&self, student: usize) -> People {
+        let group = &self.people[student].group;
+        let is_member = |other: &usize| {
+            *other == student
+                || (!group.is_empty() && unicase::eq(&self.people[*other].group, group))
+        };
+        (0..self.people.len()).filter(is_member).collect()
+    }
+}
+
+/// Like [`link`], if the submitters of each submission are known.
+pub(crate) fn link_owners(
+    roster: Option<&ClassList>,
+    submissions: &[Submission],
+    submitters: Vec<People>,
+    mut notes: Notes,
+) -> MatchedClass {
+    let Some(roster) = roster else {
+        let Notes { shown, details } = notes;
+        return MatchedClass { notes: shown, details, ..link_without_list(submissions) };
+    };
+    let mut matches = MatchedClass::default();
+    notes.details.extend(roster.details.clone());
     let teams = sharing::find_teams(roster, &submitters, &mut notes);
 
     // A submission is a candidate for its submitters and for the other members of their teams.
@@ -69,10 +100,11 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
     let mut choices = Vec::new();
     let mut recipients = People::new();
     for (index, (person, candidates)) in roster.people.iter().zip(candidates).enumerate() {
-        if candidates.len() > 1 {
-            let ids = candidates.iter().map(|candidate| candidate.submission.id.clone());
-            matches.related.insert(ids.collect());
+        let ids = BTreeSet::from_iter(candidates.iter().map(|own| own.submission.id.clone()));
+        if ids.len() > 1 {
+            matches.related.insert(ids.clone());
         }
+        matches.candidates.push(ids);
         let chosen = choose(person, candidates, &mut choices);
         if let Some(submission) = chosen {
             let submitters = &matches.submitters[&submission.id];
@@ -121,7 +153,7 @@ fn choose<'a>(
     let id = &newest.id;
     let mut chosen = newest;
     let reason = if others.iter().all(|other| other.submission.is_known_earlier(newest)) {
-        format!("{id} was submitted last, so it counts")
+        format!("{id} was submitted last, so it counts unless it is late and the others earn more")
     } else {
         if let Some(own) = candidates.iter().rfind(|candidate| candidate.is_own) {
             chosen = own.submission;

@@ -10,7 +10,7 @@
 //! one was used.
 
 mod adjustments;
-mod cells;
+pub(crate) mod cells;
 mod class_list;
 mod columns;
 mod deadline_titles;
@@ -20,6 +20,7 @@ mod index;
 mod late;
 mod link;
 mod marks;
+mod nearest;
 mod notes;
 mod person;
 mod roles;
@@ -27,7 +28,7 @@ mod scope;
 mod sharing;
 mod standing;
 mod submitters;
-mod table;
+pub(crate) mod table;
 mod teams;
 mod times;
 
@@ -35,12 +36,15 @@ pub use adjustments::{
     Adjustment, Adjustments, AppendOutcome, FILE as ADJUSTMENTS, TOTAL, parse_part, parse_points,
 };
 pub use class_list::ClassList;
-pub(crate) use index::Index;
+pub(crate) use index::{Index, People};
 pub use late::Lateness;
 pub(crate) use late::{add_days, days_late, format_time, is_before_last_day};
+pub(crate) use link::link_owners;
 pub use link::{MatchedClass, MatchedStudent, link};
 pub use marks::Mark;
+pub(crate) use nearest::Nearest;
 pub use notes::Notes;
 pub use person::{Extension, Length, Person, Standing};
 pub use starter::course::{LastDay, LateRule, Rubric};
+pub(crate) use submitters::find as find_submitters;
 pub use times::Times;

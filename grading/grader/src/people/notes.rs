@@ -12,6 +12,11 @@ pub struct Notes {
 }
 
 impl Notes {
+    pub(crate) fn extend(&mut self, other: Notes) {
+        self.shown.extend(other.shown);
+        self.details.extend(other.details);
+    }
+
     /// Adds a sentence about these items, if there are any. `plural` says what they are.
     pub(super) fn list(
         &mut self,

@@ -10,11 +10,12 @@ use crate::naming::normalize;
 use crate::say::some_of;
 
 /// Returns the submitters of each submission. Their teammates are included only if it is named
-/// after the team.
-pub(super) fn find(
+/// after the team. `advice` is about the submissions that may belong to several students.
+pub(crate) fn find(
     people: &[Person],
     submissions: &[Submission],
     notes: &mut Notes,
+    advice: &mut Notes,
 ) -> Vec<People> {
     let index = Index::new(people);
     let prefix = index.common_prefix(submissions.iter().filter_map(prefixed_name));
@@ -39,8 +40,8 @@ pub(super) fn find(
         all_owners.push(owners);
     }
 
-    notes.add_similar(questions);
-    notes.add_similar(unassign_namesakes(&index, people, submissions, &mut all_owners));
+    advice.add_similar(questions);
+    advice.add_similar(unassign_namesakes(&index, people, submissions, &mut all_owners));
     notes.list(&after_prefix, "submissions", |ids| {
         let prefix = prefix.as_deref().unwrap_or_default();
         format!("The text after `{prefix}` is read as a login in {ids}.")
@@ -57,7 +58,7 @@ pub(super) fn find(
             {
                 doubts.push(format!(
                     "{} is matched to {}, although {doubt}. If that is wrong, correct the class \
-                     list or rename the submission.",
+                     list, or its row in submissions.csv.",
                     submission.id,
                     people[owner].display_name()
                 ));

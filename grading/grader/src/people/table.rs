@@ -15,7 +15,7 @@ use csv::{ReaderBuilder, StringRecord};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Possible delimiters. All of them are tried, because cells may contain commas, too.
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+pub(crate) const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 /// Maximum number of rows above the header row.
 const MAX_ROWS_ABOVE_TITLES: usize = 30;
 /// Rows in Canvas exports that are not students.
@@ -206,7 +206,7 @@ impl Table {
     }
 }
 
-fn read_rows(text: &str, delimiter: u8) -> anyhow::Result<Vec<StringRecord>> {
+pub(crate) fn read_rows(text: &str, delimiter: u8) -> anyhow::Result<Vec<StringRecord>> {
     let mut reader = ReaderBuilder::new()
         .delimiter(delimiter)
         .flexible(true)
@@ -226,7 +226,7 @@ fn read_rows(text: &str, delimiter: u8) -> anyhow::Result<Vec<StringRecord>> {
     Ok(rows)
 }
 
-pub(super) fn line_of(row: &StringRecord) -> u64 {
+pub(crate) fn line_of(row: &StringRecord) -> u64 {
     row.position().map_or(0, csv::Position::line)
 }
 
@@ -247,7 +247,7 @@ pub(super) fn describe(row: &StringRecord) -> String {
 
 /// Fails if a cell spans lines without ending in a quote. The parser accepts that, and makes the
 /// following rows part of the cell.
-fn check_quotes(rows: &[StringRecord], text: &str) -> anyhow::Result<()> {
+pub(crate) fn check_quotes(rows: &[StringRecord], text: &str) -> anyhow::Result<()> {
     for (index, row) in rows.iter().enumerate() {
         let source = &text[offset_of(row)..rows.get(index + 1).map_or(text.len(), offset_of)];
         let is_quoted = |cell: &str| source.contains(&format!("\"{}\"", cell.replace('"', "\"\"")));

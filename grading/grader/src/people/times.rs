@@ -9,10 +9,10 @@ use super::link::MatchedClass;
 use super::notes::Notes;
 use super::person::Person;
 use super::table::{self, Table, line_of};
-use crate::dates::{self, ParsedDate};
-use crate::intake::{Platform, Submission, TimeSource};
+use crate::dates;
+use crate::intake::{Flag, Submission, TimeSource};
 use crate::naming::{fuzzy_key, normalize};
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use starter::course::read_file;
@@ -118,12 +118,8 @@ impl Times {
             });
             let cell = cells::clean(row.get(column).unwrap_or_default());
             if has_digits(&cell) {
-                let line = line_of(row);
-                entry.times.insert(parse_time(&cell, zone, order).map_err(|cause| {
-                    anyhow!(
-                        ", line {line}: invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59"
-                    )
-                })?);
+                let time = cells::parse_time(&cell, zone, order);
+                entry.times.insert(time.with_context(|| format!(", line {}", line_of(row)))?);
             } else if !cells::is_empty(&cell) {
                 without_time.push(table::describe(row));
             }
@@ -168,9 +164,21 @@ impl Times {
                 found.retain(|entry| students.is_empty() || owners[*entry] == Owner::Unknown);
             }
 
-            if let Some(time) = found.iter().flat_map(|entry| &self.entries[*entry].times).max() {
-                submission.set_time(*time, TimeSource::List);
+            let times: BTreeSet<Timestamp> =
+                found.iter().flat_map(|entry| self.entries[*entry].times.clone()).collect();
+            if self.is_other_assignment(submission) {
+                submission.flags.push(Flag::maybe_later(
+                    "The upload has another participant number than in the grading worksheet, so \
+                     they seem to be for different assignments, and the worksheet's time is not used.",
+                ));
+                continue;
             }
+            if times.is_empty() && !found.is_empty() && submission.submitted_at.is_none() {
+                let message =
+                    "The list of times has no time for this upload, so it counts as on time.";
+                submission.flags.push(Flag::maybe_later(message));
+            }
+            set_times(submission, &times);
             used.extend(found);
         }
 
@@ -182,6 +190,60 @@ impl Times {
         });
         self.note_unused_times(&used, &owners, &mut notes);
         notes
+    }
+
+    /// Gives the students their numbers in Moodle's worksheet, which tell namesakes apart.
+    pub(crate) fn add_participant_numbers(&self, people: &mut [Person], uploads: &[Submission]) {
+        let index = Index::new(people);
+        for entry in &self.entries {
+            if uploads.iter().any(|upload| entry.has_number_of(upload))
+                && let Owner::ById(student) = entry.owner(&index)
+            {
+                people[student].other_ids.extend(entry.participant().map(|own| own.to_string()));
+            }
+        }
+    }
+
+    /// Returns whether Moodle's worksheet has an upload's name, but only with other numbers.
+    fn is_other_assignment(&self, upload: &Submission) -> bool {
+        let has_name = |entry: &Entry| {
+            entry.participant().is_some()
+                && fuzzy_key(&entry.person.name) == fuzzy_key(&upload.submitters[0].identifiers[0])
+        };
+        upload.participant().is_some()
+            && !self.entries.iter().any(|entry| entry.has_number_of(upload))
+            && self.entries.iter().any(has_name)
+    }
+
+    /// If a student has folders from several Moodle assignments, leaves the one that the worksheet
+    /// names. The others have no time, so they are only compared with it.
+    pub(crate) fn set_aside_other_assignments(
+        &self,
+        submissions: &mut Vec<Submission>,
+        notes: &mut Notes,
+    ) {
+        let others =
+            Vec::from_iter(submissions.extract_if(.., |own| self.is_other_assignment(own)));
+        let count = submissions.len();
+        let mut names = Vec::new();
+        for other in others {
+            let name = other.submitters[0].identifiers.first();
+            let mut namesakes = Vec::from_iter(&mut submissions[..count]);
+            namesakes.retain(|own| own.submitters[0].identifiers.first() == name);
+            if namesakes.is_empty() {
+                submissions.push(other);
+                continue;
+            }
+            names.push(format!("`{}`", other.platform_name));
+            for submission in namesakes {
+                let mut upload = other.clone();
+                upload.submitted_at = None;
+                submission.earlier.push(upload);
+            }
+        }
+        notes.list(&names, "uploads", |names| {
+            format!("The grading worksheet has other numbers, so these are not graded: {names}.")
+        });
     }
 
     /// Finds the student of each entry.
@@ -262,14 +324,13 @@ impl Entry {
 
     /// Moodle writes `Participant 4711`, and puts the number into the name of the folder. It is not
     /// the student's ID.
-    fn has_number_of(&self, submission: &Submission) -> bool {
+    fn participant(&self) -> Option<u64> {
         let words = ["Participant", "Teilnehmer/in"];
-        let Some(number) = words.iter().find_map(|word| self.person.id.strip_prefix(word)) else {
-            return false;
-        };
-        let mut identifiers =
-            submission.submitters.iter().flat_map(|identity| &identity.identifiers);
-        submission.platform == Platform::Moodle && identifiers.any(|word| word == number.trim())
+        words.iter().find_map(|word| self.person.id.strip_prefix(word))?.trim().parse().ok()
+    }
+
+    fn has_number_of(&self, submission: &Submission) -> bool {
+        submission.participant().is_some_and(|number| self.participant() == Some(number))
     }
 
     /// Describes a match by name, if the entry's ID or address could be somebody else's.
@@ -314,15 +375,27 @@ fn has_digits(cell: &str) -> bool {
     cell.contains(char::is_numeric)
 }
 
-/// Parses a date with a time of day.
-fn parse_time(
-    cell: &str,
-    zone: &TimeZone,
-    order: Option<dates::Order>,
-) -> anyhow::Result<Timestamp> {
-    match dates::parse_cell(cell, zone, order) {
-        Ok(ParsedDate::Local(time) | ParsedDate::Exact(time)) => Ok(time),
-        Ok(ParsedDate::Day(_)) => bail!("the time of day is missing"),
-        Err(error) => bail!("{error}"),
+/// Gives a student's uploads their listed times, and flags what the download contradicts.
+fn set_times(submission: &mut Submission, times: &BTreeSet<Timestamp>) {
+    let Some(&time) = times.last() else { return };
+    submission.flags.extend(match submission.submitted() {
+        Some(own) if own.source == TimeSource::Platform && own.time != time => {
+            Some(Flag::other_time(time, own.time, "The download"))
+        }
+        // A commit can be older than its upload, but not newer.
+        Some(own) if own.time > time => Some(Flag::other_time(time, own.time, "The last commit")),
+        _ if submission.marked_late => Some(Flag::maybe_later(
+            "Canvas marks the upload as late, but the list of times does not.",
+        )),
+        _ => None,
+    });
+    submission.set_time(time, TimeSource::List);
+
+    // A list with a row for each of the numbered uploads also has the times of the earlier ones.
+    let lacks_time = |upload: &Submission| upload.submitted_at.is_none() && upload.number > 0;
+    if times.len() == submission.earlier.len() + 1 && submission.earlier.iter().all(lacks_time) {
+        for (upload, time) in submission.earlier.iter_mut().zip(times) {
+            upload.set_time(*time, TimeSource::List);
+        }
     }
 }

@@ -6,15 +6,13 @@
 //! - Excel turns `00417` into 417, a long number into 2.02E+16, and the group `1-12` into a date.
 //!   Cells written as `="00417"` stay unchanged. `class.csv` may contain the same form.
 
-use crate::dates::MONTHS;
 use crate::grades::gradebook::{Gradebook, Member, Row};
 use crate::grades::maxima::Maxima;
 use crate::grades::record::{Points, format_points, labs};
+use crate::text::{escape_formula, would_be_converted};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 
-/// The maximum number of digits that Excel shows in full.
-const MAX_DIGITS: usize = 11;
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// A column with personal data.
@@ -189,32 +187,4 @@ fn note(row: &Row) -> String {
 /// Formats text so that spreadsheets display it unchanged.
 fn text_cell(text: &str) -> String {
     if would_be_converted(text) { format!("=\"{text}\"") } else { escape_formula(text) }
-}
-
-/// Prevents spreadsheets from interpreting text as a formula.
-pub(crate) fn escape_formula(text: &str) -> String {
-    let starts_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
-    if starts_formula { format!("'{text}") } else { text.to_owned() }
-}
-
-/// Returns whether a spreadsheet would convert this text to a number or a date.
-fn would_be_converted(text: &str) -> bool {
-    let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
-    if is_digits {
-        return text.len() > MAX_DIGITS || (text.starts_with('0') && text.len() > 1);
-    }
-
-    // A number, a time or a numeric date, such as `1e5` or `1-12`.
-    let starts_with_digit = text.starts_with(|ch: char| ch.is_ascii_digit());
-    let is_number = text.chars().all(|ch| ch.is_ascii_digit() || " .,:/-+eE%".contains(ch));
-
-    // A date with the name of a month, such as `Sep-12`.
-    let word: String =
-        text.chars().filter(|ch| ch.is_alphabetic()).collect::<String>().to_lowercase();
-    let is_month =
-        word.len() > 2 && MONTHS.iter().any(|[english_name, _]| english_name.starts_with(&word));
-    let is_date = text.chars().all(|ch| ch.is_ascii_alphanumeric() || " .,/-".contains(ch))
-        && text.contains(|ch: char| ch.is_ascii_digit());
-
-    (starts_with_digit && is_number) || (is_month && is_date)
 }

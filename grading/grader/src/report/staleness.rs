@@ -4,6 +4,7 @@
 use crate::grades::lock::Lock;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
+use crate::hand_ins::Class;
 use crate::intake;
 use crate::naming;
 use crate::report::summary;
@@ -75,7 +76,7 @@ pub(crate) fn check(store: &Store, only: Option<&str>) -> Result<(), CliError> {
 
     // Rewrite the grades with a warning. Those of earlier releases, which recorded no inputs, stay
     // as they are, because `rehearse` compares with what that release wrote.
-    if !state.inputs.submissions.is_empty() {
+    if state.inputs.recorded_class().is_some() {
         summary::write(&Store::create(&store.path)?)?;
     }
     Ok(())
@@ -121,7 +122,9 @@ fn find_changes(store: &Store, state: &RunState, only: Option<&str>) -> Result<C
     }
 
     // Compare each submission's lab files.
-    let Ok(class) = intake::find_again(&inputs.class, &state.names) else { return Ok(changes) };
+    let Ok(Class { loose: class, .. }) = Class::open(&inputs.class, &state.names) else {
+        return Ok(changes);
+    };
     changes
         .submissions
         .retain(|id| class.submissions.iter().any(|submission| submission.id == *id));

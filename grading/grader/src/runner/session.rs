@@ -541,7 +541,7 @@ impl Session<'_> {
             let id = &submission.id;
             let files = match source {
                 Source::Stored(result) => SubmittedFiles::from_stored(self.store, id, result)?,
-                Source::Commit(files) => SubmittedFiles::new(id, *files, kit),
+                Source::Read(files) => SubmittedFiles::new(id, *files, kit),
             };
             self.bar.inc_length(self.tests.len() as u64);
             self.grade_parts(workshop, files, parts, cached)

@@ -126,11 +126,18 @@ fn grade(rubric: &Rubric, class_csv: &str, commits: &[Commit]) -> GradedRun {
         commit: Some(format!("{index:08}")),
     };
     let line = commits.iter().enumerate().rev().map(version).collect();
-    let Ok(attempts) = grade_versions(rubric, &members, &newest, &[line], |version, parts| {
-        let index: usize =
-            version.commit.as_ref().and_then(|id| id.parse().ok()).expect("a commit");
-        Ok::<_, Infallible>(Some(commits[index].results(parts)))
-    });
+    let Ok(attempts) = grade_versions(
+        rubric,
+        &members,
+        &newest,
+        &crate::support::branch(line),
+        &|_| false,
+        |version, parts| {
+            let index: usize =
+                version.commit.as_ref().and_then(|id| id.parse().ok()).expect("a commit");
+            Ok::<_, Infallible>(Some(commits[index].results(parts)))
+        },
+    );
     store.save_attempts("ana", &attempts).expect("the folder is writable");
     let gradebook = write_grades(&store);
     GradedRun { folder, store, gradebook, extra_runs: attempts.len() }

@@ -258,7 +258,14 @@ fn grade(case: &Case) -> Vec<Row> {
         let commit = version.commit.as_ref().and_then(|id| id.parse().ok()).expect("an index");
         Ok::<_, Infallible>(Some(results(case, commit, parts)))
     };
-    let Ok(attempts) = grade_versions(&term.rubric, &term.members, &newest, &[line], run_tests);
+    let Ok(attempts) = grade_versions(
+        &term.rubric,
+        &term.members,
+        &newest,
+        &crate::support::branch(line),
+        &|_| false,
+        run_tests,
+    );
     term.versions.attempts.insert("team".to_owned(), attempts);
     term.versions.newest.insert("team".to_owned(), newest.results);
     term.grades().rows

@@ -288,7 +288,7 @@ fn a_part_keeps_its_late_days_while_it_is_graded_again() {
     state.inputs.submissions.insert("lena".to_owned(), "new".to_owned());
     let conditions = term.row("lena").student.parts["lab3a"].conditions.clone();
     let tests = [(&listed_test("lab3a_00", 2)).into()];
-    state.plan("lab3a", conditions, &tests, &["lena".to_owned()]);
+    state.plan("lab3a", conditions, &tests, &state.inputs.submissions.clone());
     for state in [state, RunState::default()] {
         state.save(&term.store).expect("the folder is writable");
         write_grades(&term.store);

@@ -98,7 +98,7 @@ fn the_dry_run_shows_times_deadlines_and_late_days() {
         .expect("the list is valid");
     let matches = people::link(Some(&class), &contents.submissions);
     let table = dry_run::table(
-        &contents,
+        &contents.submissions,
         &matches,
         &student_file_list(),
         &rubric,
@@ -123,7 +123,13 @@ fn the_dry_run_asks_only_what_is_undecided() {
     let choices = Choices::load(&store).expect("they are readable");
     let matches = people::link(None, &contents.submissions);
     for (part, is_asked) in [("lab2a", false), ("lab2b", true)] {
-        let notes = dry_run::notes(&contents, &matches, &rubric(""), &[part.to_owned()], &choices);
+        let notes = dry_run::notes(
+            &contents.submissions,
+            &matches,
+            &rubric(""),
+            &[part.to_owned()],
+            &choices,
+        );
         assert_note(&notes, "Newer branch.");
         assert_eq!(notes.concat().contains("Shallow clone."), is_asked, "{notes:?}");
     }

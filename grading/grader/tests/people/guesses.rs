@@ -248,7 +248,7 @@ fn notes_stay_short_for_600_students_and_the_dry_run_has_the_rest() {
     let time_notes = times.apply(&mut submissions, &matches);
     let contents = ClassContents { submissions, ..ClassContents::default() };
     let table = dry_run::table(
-        &contents,
+        &contents.submissions,
         &matches,
         &student_file_list(),
         &Rubric::default(),

@@ -1,0 +1,216 @@
+//! `cargo grade import`: stores a download in the class folder, and adds its rows to the table.
+
+mod copy;
+mod update;
+
+use crate::cli::ImportArguments;
+use crate::commands::class::{CLASS_LIST, RUBRIC, TIMES};
+use crate::grades::lock::Lock;
+use crate::grades::questions::quote;
+use crate::grades::store::hash;
+use crate::hand_ins::imports::{self, Imported, Imports};
+use crate::hand_ins::table::{self, Table};
+use crate::hand_ins::{self, Class, HandIn, Lists};
+use crate::intake::{self, Concern, Format, KnownNames, Reading};
+use crate::naming;
+use crate::people::{ClassList, Index, Rubric, Times, cells};
+use crate::runner::kit::Kit;
+use crate::runner::prepared::KitArtifacts;
+use crate::say::some_of;
+use anyhow::{Context, bail};
+use jiff::Timestamp;
+use labs::error::CliError;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use update::Update;
+
+/// Runs the command.
+///
+/// # Errors
+/// Returns an error if the download, a list or the table cannot be read.
+pub fn main(arguments: &ImportArguments) -> Result<ExitCode, CliError> {
+    let kit = Kit::discover()?;
+    let parts = kit.select_parts(&arguments.part)?;
+    import(&kit, &parts, arguments).map_err(CliError::usage)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn import(kit: &Kit, parts: &[String], arguments: &ImportArguments) -> anyhow::Result<()> {
+    let ImportArguments { download, class, .. } = arguments;
+    let find = |option: &Option<PathBuf>, folder: &Path, name| match option {
+        Some(path) => Ok(Some(path.clone())),
+        None => naming::find_file(folder, name),
+    };
+    let rubric = find(&arguments.rubric, class, RUBRIC)?;
+    let rubric =
+        kit.rubric(&KitArtifacts::stored_tests(kit), rubric.as_deref(), Rubric::default())?;
+    let roster = find(&arguments.people, class, CLASS_LIST)?;
+    let mut roster = roster.map(|path| ClassList::load(&path, &rubric)).transpose()?;
+    match &mut roster {
+        Some(roster) => roster.prepare_for(parts)?,
+        None => {
+            note!("{} has no {CLASS_LIST}, so students get the download's names", class.display())
+        }
+    }
+    let times = find(&arguments.times, download, TIMES)?;
+    let times = times.map(|path| Times::load(&path, &rubric.time_zone())).transpose()?;
+    let lists = Lists {
+        roster: roster.as_ref(),
+        times: times.as_ref(),
+        rubric: &rubric,
+        student_files: &kit.student_files,
+    };
+
+    let format = match (&arguments.pattern, arguments.from) {
+        (Some(pattern), _) => Format::Pattern(pattern.clone()),
+        (None, Some(scheme)) => Format::Named(scheme),
+        (None, None) => Format::Detect,
+    };
+    let contents = intake::read(download, &Reading { format, ..Reading::default() })?;
+    let derived = hand_ins::derive(contents.submissions, lists);
+    say!("Read {} by {}. Uploads: {}.", download.display(), contents.format, derived.rows.len());
+    for note in [contents.notes, derived.notes.shown, derived.notes.details].concat() {
+        note!("{note}");
+    }
+
+    add_rows(&derived.rows, &contents.format, parts, lists, arguments)?;
+    report(parts, Lists { times: None, ..lists }, arguments)
+}
+
+/// Stores the download and its rows, unless they are all known.
+fn add_rows(
+    rows: &[HandIn],
+    format: &Format,
+    parts: &[String],
+    lists: Lists<'_>,
+    arguments: &ImportArguments,
+) -> anyhow::Result<()> {
+    let class = &arguments.class;
+    std::fs::create_dir_all(class).with_context(|| format!("cannot create {}", class.display()))?;
+    let source = arguments.download.canonicalize()?;
+    if class.canonicalize()?.starts_with(&source) {
+        bail!("cannot import {} into itself. Name another folder with --class", source.display());
+    }
+    let _lock = Lock::acquire(class);
+    let mut update = open_table(class, lists)?;
+    let before = update.imports.clone();
+    if let Ok(inside) = source.strip_prefix(class.canonicalize()?) {
+        update
+            .imports
+            .originals
+            .extend(inside.iter().next().map(|name| name.display().to_string()));
+    }
+
+    // Equal downloads share a folder. A single student's upload is known only by its own name.
+    let context = || format!("cannot copy {} to {}", source.display(), class.display());
+    let folder = format!("{}/{}", imports::DIR, copy::fingerprint(&source).with_context(context)?);
+    let is_single = rows.iter().any(|row| arguments.download.ends_with(&row.upload.platform_name));
+    let download = match before.rows.iter().find(|row| row.download.starts_with(&folder)) {
+        Some(row) if !is_single => row.download.clone(),
+        _ => Path::new(&folder).join(arguments.download.file_name().unwrap_or("download".as_ref())),
+    };
+
+    let index = Index::new(lists.roster.map_or(&[], |roster| &roster.people));
+    for HandIn { owners, upload, .. } in rows {
+        let mut submitted = upload.submitted();
+        if let Some(submitted) = &mut submitted {
+            submitted.time = Timestamp::from_second(submitted.time.as_second())?;
+        }
+        let mut doubts = upload.flags.clone();
+        doubts.retain(|flag| matches!(flag.concern, Concern::Lateness { .. }));
+        let new = Imported {
+            label: format!("{folder}/{}", plain(&deunicode::deunicode(&upload.platform_name))),
+            download: download.clone(),
+            format: format.clone(),
+            name: upload.platform_name.clone(),
+            files: hash(&intake::extract(upload, lists.student_files).files),
+            submitter: plain(&upload.submitter_names()),
+            student: match lists.roster {
+                Some(roster) => index.name_owners(owners, &roster.people),
+                None => upload.id.clone(),
+            },
+            parts: parts.to_vec(),
+            submitted,
+            doubts,
+        };
+        update.add(new, upload.is_students_choice());
+    }
+
+    let Update { table, imports, .. } = update;
+    if imports.rows.iter().any(|row| row.download == download) {
+        copy::store(&source, &class.join(&download)).with_context(context)?;
+    }
+    if imports != before {
+        table.save()?;
+        imports.save(class)?;
+    }
+    let added = imports.rows.len() - before.rows.len();
+    let changed = imports.rows.iter().zip(&before.rows).filter(|(new, old)| new != old).count();
+    say!("Rows in {}: {added} added, {changed} updated.", table.path.display());
+    Ok(())
+}
+
+fn open_table(class: &Path, lists: Lists<'_>) -> anyhow::Result<Update> {
+    let zone = lists.rubric.time_zone();
+    let mut imports = Imports::load(class)?;
+    let table = match Table::load(class)? {
+        Some(table) => table,
+        None => {
+            if let Some(path) = naming::find_file(class, table::FILE)? {
+                bail!(
+                    "{} lacks the column `parts` or `files`. Restore it, or rename the file",
+                    path.display()
+                );
+            }
+            // Deleting the table starts afresh.
+            imports.rows.clear();
+            let has_semicolons = lists.roster.is_some_and(|roster| roster.semicolons);
+            Table::new(class, if has_semicolons { b';' } else { b',' })
+        }
+    };
+    Ok(Update { rows: table.rows(&zone, lists.student_files)?, table, imports, zone })
+}
+
+/// Removes what a spreadsheet could take for the end of a cell, after which a formula could start.
+fn plain(name: &str) -> String {
+    cells::clean(&name.replace([';', ',', '"', '|', '\\'], " "))
+}
+
+/// Reads the table as a run will, and says what staff should still do.
+fn report(parts: &[String], lists: Lists<'_>, arguments: &ImportArguments) -> anyhow::Result<()> {
+    for batch in Class::open(&arguments.class, &KnownNames::default())?.batches(parts, lists)? {
+        for note in &batch.matches.notes {
+            note!("{note}");
+        }
+        let mut untimed = Vec::new();
+        for submission in &batch.submissions {
+            if submission.submitted_at.is_none() {
+                untimed.push(&submission.id);
+            }
+            for flag in &submission.flags {
+                note!("{}: {}", submission.id, flag.message);
+            }
+        }
+        if !untimed.is_empty() && parts.iter().any(|part| lists.rubric.deadlines.contains_key(part))
+        {
+            note!(
+                "no time is known for {}, so no late penalty applies. Repeat this command with \
+                 --times and the platform's list for this assignment, such as Moodle's grading \
+                 worksheet",
+                some_of(&untimed, "submissions")
+            );
+        }
+    }
+
+    let mut command = format!("cargo grade run {}", quote(&arguments.class.to_string_lossy()));
+    for (option, path) in [("people", &arguments.people), ("rubric", &arguments.rubric)] {
+        command.extend(
+            path.iter().map(|path| format!(" --{option} {}", quote(&path.to_string_lossy()))),
+        );
+    }
+    say!(
+        "Next, run `{command} --part {}`. With --dry-run, it only lists the rows.",
+        arguments.part.join(" --part ")
+    );
+    Ok(())
+}

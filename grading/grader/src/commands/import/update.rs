@@ -1,0 +1,126 @@
+//! Adds the rows of a download to the table.
+//!
+//! Invariant: a row that staff have deleted never returns, and a cell that they have edited stays.
+
+use crate::hand_ins::imports::{Imported, Imports};
+use crate::hand_ins::table::{Column, Table, TableRow};
+use crate::intake::{Flag, SubmissionTime, TimeSource};
+use jiff::tz::TimeZone;
+
+/// The table and the record of imports, while a download is added.
+pub(super) struct Update {
+    pub(super) table: Table,
+    /// The rows before this import.
+    pub(super) rows: Vec<TableRow>,
+    pub(super) imports: Imports,
+    pub(super) zone: TimeZone,
+}
+
+impl Update {
+    /// Adds an upload for the parts that do not have it yet.
+    pub(super) fn add(&mut self, mut new: Imported, is_students_choice: bool) {
+        let mut is_current = true;
+        for index in (0..self.imports.rows.len()).rev() {
+            let old = self.imports.rows[index].clone();
+            if old.submitter != new.submitter || !shares_part(&old, &new) {
+                continue;
+            }
+            let has_same_files =
+                old.download == new.download || (is_current && old.files == new.files);
+            // A student who returns to an earlier upload has made a new choice.
+            is_current = !is_students_choice;
+
+            let (old_time, new_time) = (listed_time(&old), listed_time(&new));
+            let has_other_time = old_time.is_some() && new_time.is_some() && old_time != new_time;
+            if old.name == new.name && has_same_files && !has_other_time {
+                self.complete(index, &new);
+                new.parts.retain(|part| !old.parts.contains(part));
+            }
+        }
+        if !new.parts.is_empty() {
+            self.compare_times(&mut new);
+            self.append(new);
+        }
+    }
+
+    /// Fills in the student and the listed time that an earlier import of this upload lacked.
+    fn complete(&mut self, index: usize, new: &Imported) {
+        let old = &mut self.imports.rows[index];
+        let Some(row) = self.rows.iter().find(|row| row.files == old.label) else { return };
+        if old.student.is_empty() && row.student.is_empty() {
+            old.student.clone_from(&new.student);
+            self.table.set(row.index, Column::Student, &new.student);
+        }
+
+        let is_unedited = row.time == old.submitted.as_ref().map(|submitted| submitted.time);
+        if let Some(time) = listed_time(new)
+            && listed_time(old).is_none()
+            && is_unedited
+        {
+            old.submitted = Some(time.clone());
+            old.doubts.clone_from(&new.doubts);
+            self.set_time(row.index, time);
+        }
+    }
+
+    /// Records where two lists of times contradict each other.
+    fn compare_times(&mut self, new: &mut Imported) {
+        let Some(time) = listed_time(new).map(|listed| listed.time) else { return };
+        for old in &mut self.imports.rows {
+            let Some(old_time) = listed_time(old).map(|listed| listed.time) else { continue };
+            if old.student != new.student || self.rows.iter().all(|row| row.files != old.label) {
+                continue;
+            }
+            if old.download == new.download && old.name == new.name && old_time != time {
+                old.doubts.push(Flag::other_time(old_time, time, "Another list of times"));
+                new.doubts.push(Flag::other_time(time, old_time, "Another list of times"));
+            } else if old.files != new.files && old_time == time {
+                new.doubts.push(Flag::reused_time(time));
+            }
+        }
+    }
+
+    fn append(&mut self, mut new: Imported) {
+        // Staff's correction of a name also applies to that person's later uploads.
+        let mut student = new.student.clone();
+        for old in self.imports.rows.iter().filter(|old| old.submitter == new.submitter) {
+            if let Some(row) = self.rows.iter().find(|row| row.files == old.label)
+                && row.student != old.student
+                && (shares_part(old, &new) || new.student.is_empty())
+            {
+                student.clone_from(&row.student);
+            }
+        }
+        while self.imports.find(&new.label).is_some() {
+            new.label.push('+');
+        }
+
+        // An interrupted import may have saved the table, but not the record.
+        if self.rows.iter().all(|row| row.files != new.label) {
+            let index = self.table.add_row();
+            self.table.set(index, Column::Student, &student);
+            self.table.set(index, Column::Parts, &new.parts.join(" "));
+            self.table.set(index, Column::Files, &new.label);
+            self.table.set(index, Column::SubmittedAs, &new.submitter);
+            if let Some(submitted) = &new.submitted {
+                self.set_time(index, submitted);
+            }
+        }
+        self.imports.rows.push(new);
+    }
+
+    fn set_time(&mut self, index: usize, submitted: &SubmissionTime) {
+        // With its offset, a time is text to a spreadsheet, which would otherwise reformat it.
+        let time = submitted.time.to_zoned_datetime(self.zone.clone());
+        self.table.set(index, Column::Time, &time.strftime("%Y-%m-%d %H:%M:%S %:z").to_string());
+        self.table.set(index, Column::TimeSource, &submitted.source.to_string());
+    }
+}
+
+fn shares_part(left: &Imported, right: &Imported) -> bool {
+    left.parts.iter().any(|part| right.parts.contains(part))
+}
+
+fn listed_time(row: &Imported) -> Option<&SubmissionTime> {
+    row.submitted.as_ref().filter(|submitted| submitted.source == TimeSource::List)
+}
