@@ -51,10 +51,20 @@ pub(super) fn canonical_name(name: &str) -> String {
     let Some((mut stem, extension @ ("rs" | "py"))) = without_txt.rsplit_once('.') else {
         return name;
     };
-    while let Some(rest) = strip_number(stem, "(", ")").or_else(|| strip_number(stem, "-", "")) {
+    while let Some(rest) =
+        strip_uuid(stem).or(strip_number(stem, "(", ")")).or(strip_number(stem, "-", ""))
+    {
         stem = rest.trim_end();
     }
     format!("{stem}.{extension}")
+}
+
+/// Removes the UUID that Canvas appends instead of a number, from the eighth upload on.
+fn strip_uuid(name: &str) -> Option<&str> {
+    [12, 4, 4, 4, 8].into_iter().try_fold(name, |name, length| {
+        let (rest, group) = name.rsplit_once('-')?;
+        (group.len() == length && group.chars().all(|ch| ch.is_ascii_hexdigit())).then_some(rest)
+    })
 }
 
 /// Removes a number between `open` and `close` from the end of a name; `None` if there is none.

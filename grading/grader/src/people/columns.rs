@@ -74,7 +74,18 @@ const KNOWN_TITLES: [KnownTitles; 10] = [
     KnownTitles {
         field: Field::Email,
         suggested: "email",
-        spellings: &["email", "emailaddress", "mail", "emails", "mailaddress", "emailadresse"],
+        spellings: &[
+            "email",
+            "emailaddress",
+            "mail",
+            "emails",
+            "mailaddress",
+            "emailadresse",
+            "adressedecourriel",
+            "direcciondecorreo",
+            "enderecodeemail",
+            "emailadres",
+        ],
     },
     KnownTitles {
         field: Field::Name,

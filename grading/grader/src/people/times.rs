@@ -21,9 +21,13 @@ use std::path::Path;
 
 /// The titles of the column with the times, least ambiguous first: from Moodle's grading worksheet,
 /// Gradescope's scores and GitHub Classroom's grades, and what people write.
-const TITLES: [&str; 13] = [
+const TITLES: [&str; 17] = [
     "lastmodifiedsubmission",
     "zuletztgeandertabgabe",
+    "dernieremodificationtravailremis",
+    "ultimamodificacionentrega",
+    "ultimamodificacaoenvio",
+    "laatstgewijzigdinzending",
     "submissiontime",
     "submissiontimestamp",
     "submittedat",

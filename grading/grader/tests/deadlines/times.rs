@@ -42,6 +42,22 @@ fn reads_times_as_platforms_export_them() {
             "assignment_name,github_username,submission_timestamp\nlab,afrost,2026-10-03 12:30:00 \
              UTC\nlab,zquell,\n",
         ),
+        (
+            MOODLE,
+            "Identifiant;Adresse de courriel;Dernière modification (travail remis)\n\
+             Participant 4711;ana@example.org;samedi 3 octobre 2026, 14:30\n",
+        ),
+        (
+            MOODLE,
+            "Identificador;Dirección de correo;Última modificación (entrega)\n\
+             Participante 4711;ana@example.org;sábado, 3 de octubre de 2026, 14:30\n",
+        ),
+        (
+            logins,
+            "Lab 2,SCORE_GRADE_TYPE\n\"\"\n\
+             Display ID,ID,Last Name,First Name,grade,Submission date,Late submission\n\
+             afrost,afrost,Frost,Ana,,2026-10-03T12:30:00Z,On time\nzquell,zquell,Quell,Zoë,,,\n",
+        ),
         (logins, "Times of lab 2\n\nid,time\nafrost,2026-10-03 14:30\nafrost,2026-10-01 09:00\n"),
     ] {
         let folder = Fixture::with_files(&download);

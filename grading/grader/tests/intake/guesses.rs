@@ -44,6 +44,8 @@ fn the_right_copy_is_graded() {
         &["a/raft/src/election.rs", "a/kvserver/src/machine.rs"],
         &["a/election.rs", "a/tests/own_core.rs"],
         &["a/election(1).rs"],
+        &["a_1_500_election-0b1c2d3e-aaaa-4bbb-8ccc-ddddeeeeffff.rs"],
+        &["a_1_500_election (2)-0b1c2d3e-aaaa-4bbb-8ccc-123456789012.rs.txt"],
         &["a/election (1)-2.rs"],
         &["a/2/election.rs", "a/1/v3/election.rs"],
         &["a/1/election.rs", "a/1/v2/election.rs"],

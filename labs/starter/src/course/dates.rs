@@ -4,36 +4,37 @@
 //! possible meanings, is refused.
 
 use jiff::Timestamp;
-use jiff::civil::{Date, Time};
+use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{Offset, TimeZone};
 use std::fmt;
 
-/// The months in English and German. The first three letters are enough.
-pub const MONTHS: [[&str; 2]; 12] = [
-    ["january", "januar"],
-    ["february", "februar"],
-    ["march", "marz"],
-    ["april", "april"],
-    ["may", "mai"],
-    ["june", "juni"],
-    ["july", "juli"],
-    ["august", "august"],
-    ["september", "september"],
-    ["october", "oktober"],
-    ["november", "november"],
-    ["december", "dezember"],
+/// The months in English, and then in German, French, Spanish, Portuguese and Dutch. The first
+/// three letters are enough, unless two months share them.
+pub const MONTHS: [&[&str]; 12] = [
+    &["january", "januar", "janvier", "enero", "janeiro", "januari"],
+    &["february", "februar", "fevrier", "febrero", "fevereiro", "februari"],
+    &["march", "marz", "mars", "marzo", "marco", "maart", "mrt", "mrz"],
+    &["april", "avril", "abril"],
+    &["may", "mai", "mayo", "maio", "mei"],
+    &["june", "juni", "juin", "junio", "junho"],
+    &["july", "juli", "juillet", "julio", "julho"],
+    &["august", "aout", "agosto", "augustus"],
+    &["september", "septembre", "septiembre", "setembro"],
+    &["october", "oktober", "octobre", "octubre", "outubro"],
+    &["november", "novembre", "noviembre", "novembro"],
+    &["december", "dezember", "decembre", "diciembre", "dezembro"],
 ];
-const WEEKDAYS: [[&str; 2]; 7] = [
-    ["monday", "montag"],
-    ["tuesday", "dienstag"],
-    ["wednesday", "mittwoch"],
-    ["thursday", "donnerstag"],
-    ["friday", "freitag"],
-    ["saturday", "samstag"],
-    ["sunday", "sonntag"],
+const WEEKDAYS: [&[&str]; 7] = [
+    &["monday", "montag", "lundi", "lunes", "segunda-feira", "maandag"],
+    &["tuesday", "dienstag", "mardi", "martes", "terca-feira", "dinsdag"],
+    &["wednesday", "mittwoch", "mercredi", "miercoles", "quarta-feira", "woensdag"],
+    &["thursday", "donnerstag", "jeudi", "jueves", "quinta-feira", "donderdag"],
+    &["friday", "freitag", "vendredi", "viernes", "sexta-feira", "vrijdag"],
+    &["saturday", "samstag", "samedi", "sabado", "zaterdag"],
+    &["sunday", "sonntag", "dimanche", "domingo", "zondag"],
 ];
 /// Words that only connect the others.
-const FILLER_WORDS: [&str; 3] = ["at", "um", "uhr"];
+const FILLER_WORDS: [&str; 5] = ["at", "um", "uhr", "de", "om"];
 
 /// A date, with or without a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,11 +110,10 @@ fn set<T>(field: &mut Option<T>, value: T) -> Result<(), DateError> {
     Ok(())
 }
 
-/// Returns the index of the month or weekday whose name starts with `word`, of at least 3 letters.
-fn position(names: &[[&str; 2]], word: &str) -> Option<usize> {
-    names
-        .iter()
-        .position(|names| word.len() >= 3 && names.iter().any(|name| name.starts_with(word)))
+/// Returns the index of the only month or weekday that starts with `word`, of at least 3 letters.
+fn position(names: &[&[&str]], word: &str) -> Option<usize> {
+    let fits = |names: &&[&str]| word.len() >= 3 && names.iter().any(|name| name.starts_with(word));
+    names.iter().position(fits).filter(|first| !names[first + 1..].iter().any(fits))
 }
 
 /// The order of the first two numbers in a date such as `10/3/2026`.
@@ -322,6 +322,32 @@ impl<'a> Fields<'a> {
 /// Reads a date. `course_zone` is the zone of a time that names none.
 pub fn parse(text: &str, course_zone: &TimeZone) -> Result<ParsedDate, DateError> {
     parse_cell(text, course_zone, None)
+}
+
+/// Restores the punctuation of a time in a file name, which can have no colon or slash:
+/// `1 Oct 2026 926 PM`, `1_10_2026 21h26`, `2026-10-01-21-26-00` or `20261001T2126`.
+pub fn from_file_name(text: &str) -> String {
+    let text = deunicode::deunicode(text).replace(". m.", ".m.").replace('_', "-");
+    let is_separator = |ch: char| !ch.is_ascii_digit();
+    let (body, suffix) = text.split_at(text.trim_end_matches(is_separator).len());
+    for format in ["%Y%m%d%H%M", "%Y%m%d%H%M%S"] {
+        let numbers = Vec::from_iter(body.split(['-', '.', ' ', 'T']));
+        if numbers[0].len() >= 4
+            && numbers.iter().all(|number| number.len() % 2 == 0)
+            && let Ok(time) = DateTime::strptime(format, numbers.concat())
+            && (2000..2100).contains(&time.year())
+        {
+            return format!("{time}{suffix}");
+        }
+    }
+
+    // Otherwise the last two digits are the minutes.
+    match body.split_at_checked(body.len().saturating_sub(2)) {
+        Some((rest, minutes)) if !text.contains(':') => {
+            format!("{}:{minutes}{suffix}", rest.trim_end_matches([' ', '.', '-', 'h']))
+        }
+        _ => text,
+    }
 }
 
 /// Reads a date in a table, whose other dates may show the order of day and month.
