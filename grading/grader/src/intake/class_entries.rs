@@ -201,7 +201,7 @@ pub(super) fn is_repository(entry: &Entry) -> bool {
 
 /// Returns whether a platform has written an entry's name.
 pub(super) fn has_platform_name(entry: &Entry) -> bool {
-    !platforms::parse(&entry.name, entry.is_folder).is_plain()
+    platforms::SCHEMES.iter().any(|scheme| platforms::parse(*scheme, entry).is_some())
 }
 
 fn is_course_file(name: &str) -> bool {

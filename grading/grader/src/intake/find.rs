@@ -5,17 +5,19 @@
 //! upload becomes a `Submission`, which gets a unique ID.
 
 use super::class_entries::{
-    self, Entry, disk_path, is_archive, is_auxiliary, is_metadata, is_repository,
+    self, Entry, children, disk_path, has_platform_name, is_archive, is_auxiliary, is_metadata,
+    is_repository,
 };
-use super::format::Format;
+use super::entry_kinds::{MAX_DEPTH, has_code};
+use super::format::{self, Format, Scheme};
 use super::ids::{self, KnownNames};
 use super::input::Origin;
 use super::names::{self, Ids};
-use super::platforms::{self, Affixes, ParsedName};
+use super::platforms::{Affixes, ParsedEntry, ParsedName};
 use super::submission::{Identity, Location, Piece, Platform, Submission, TimeSource};
-use super::{archives, folder, gradescope, layout, repository};
+use super::{archives, folder, gradescope, layout, pattern, repository};
 use crate::naming::normalize;
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use jiff::tz::TimeZone;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -91,13 +93,19 @@ pub fn read(class: &Path, reading: &Reading) -> anyhow::Result<ClassContents> {
         })?
     };
     entries.retain(|entry| !reading.skip.contains(&entry.name));
-    let Some(entries) = layout::find_students(entries, &mut notes) else {
+    let students = match reading.format {
+        Format::Pattern(_) => Some(entries),
+        Format::Detect | Format::Named(Scheme::Plain) => layout::find_students(entries, &mut notes),
+        Format::Named(_) => layout::find_students(entries.clone(), &mut notes).or(Some(entries)),
+    };
+    let Some(entries) = students else {
         let mut submissions = vec![Submission::from_path(class)];
         ids::assign(&mut submissions, known);
-        return Ok(ClassContents { format: Format::Detect, submissions, notes });
+        return Ok(ClassContents { format: Format::Named(Scheme::Plain), submissions, notes });
     };
 
-    let mut contents = collect_submissions(class, entries, known, notes);
+    let mut contents = collect_submissions(class, entries, reading, notes)
+        .with_context(|| format!("cannot read {display_path} with {}", reading.format))?;
     if contents.submissions.is_empty() {
         let first_note = contents.notes.first().map(|note| format!(" {note}")).unwrap_or_default();
         bail!(NoSubmissions(format!(
@@ -124,6 +132,7 @@ impl Submission {
             submitted_at: repository::last_commit_time(path),
             time_source: TimeSource::Commit,
             local_time: None,
+            time_error: None,
             marked_late: false,
             number: 0,
             may_be_forged: false,
@@ -146,9 +155,9 @@ impl Submission {
 fn collect_submissions(
     class: &Path,
     entries: Vec<Entry>,
-    known: &KnownNames,
+    reading: &Reading,
     mut notes: Vec<String>,
-) -> ClassContents {
+) -> anyhow::Result<ClassContents> {
     notes.extend(entries.iter().filter_map(|entry| misplaced_file_note(class, entry)));
 
     // Gradescope lists the submitters and times in a separate file.
@@ -162,6 +171,8 @@ fn collect_submissions(
         ));
     }
 
+    let (format, mut entries) = parse_names(entries, &reading.format, &mut notes)?;
+    format::read_times(&mut entries);
     let mut submissions = Vec::new();
     for entries in group_by_student(entries, &mut notes) {
         let mut submission = latest_submission(class, entries, &mut notes);
@@ -180,7 +191,7 @@ fn collect_submissions(
         }
         submissions.push(submission);
     }
-    ids::assign(&mut submissions, known);
+    ids::assign(&mut submissions, &reading.known);
     notes.extend(shortened_names_note(&submissions));
 
     let missing_folders: BTreeSet<String> =
@@ -192,7 +203,7 @@ fn collect_submissions(
             names::list(&missing_folders)
         ));
     }
-    ClassContents { format: Format::Detect, submissions, notes }
+    Ok(ClassContents { format, submissions, notes })
 }
 
 /// Says that a part of the names was taken for the assignment's name.
@@ -237,12 +248,6 @@ fn misplaced_file_note(class: &Path, entry: &Entry) -> Option<String> {
     ))
 }
 
-/// An entry of a class, with the information in its name.
-struct ParsedEntry {
-    parsed: ParsedName,
-    entry: Entry,
-}
-
 /// Identifies a student within a class.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct StudentKey {
@@ -252,72 +257,60 @@ struct StudentKey {
     key: String,
 }
 
-/// Parses the names of the entries that do not belong to the course.
-fn parse_names(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<ParsedEntry> {
-    let mut parsed_entries = Vec::new();
-    for entry in entries.into_iter().filter(|entry| !is_auxiliary(entry) && !is_metadata(entry)) {
-        let parsed = platforms::parse(&entry.name, entry.is_folder);
-        parsed_entries.push(ParsedEntry { parsed, entry });
+/// Parses the names of the entries that do not belong to the course. Returns the format used.
+fn parse_names(
+    mut entries: Vec<Entry>,
+    requested: &Format,
+    notes: &mut Vec<String>,
+) -> anyhow::Result<(Format, Vec<ParsedEntry>)> {
+    let has_metadata = entries.iter().any(is_metadata);
+    entries.retain(|entry| !is_auxiliary(entry) && !is_metadata(entry));
+    if let Format::Pattern(template) = requested {
+        let found = pattern::find(template, &entries)?;
+        ensure!(!found.uploads.is_empty(), nothing_fits(&entries));
+        if !found.ignored.is_empty() {
+            let ignored = names::list(&found.ignored);
+            notes.push(format!("Ignored {ignored}, in which nothing fits the pattern."));
+        }
+        return Ok((requested.clone(), found.uploads));
     }
 
-    let assignments = canvas_lookalikes(&parsed_entries);
-    let mut reread = BTreeSet::new();
-    for ParsedEntry { parsed, entry } in &mut parsed_entries {
-        if parsed.platform == Platform::Canvas && assignments.contains(&parsed.key) {
-            *parsed = platforms::parse_without_canvas(&entry.name, entry.is_folder);
-            reread.insert(names::display_name(&entry.name));
-        }
+    let mut schemes = format::rank(&entries, requested);
+    if *requested == Format::Named(Scheme::Plain) {
+        schemes.clear();
+    } else if has_metadata {
+        schemes.insert(0, Scheme::Gradescope);
     }
-    if !reread.is_empty() {
+    let used = Format::Named(schemes.first().copied().unwrap_or(Scheme::Plain));
+    if *requested != Format::Detect {
+        ensure!(*requested == used, nothing_fits(&entries));
+    } else if let Some(scheme) = schemes.first() {
+        notes.push(format!("The submissions were read as a download from {scheme:?}."));
+    } else if let Some(entry) = entries.iter().find(|entry| has_platform_name(entry)) {
         notes.push(format!(
-            "{} were read as separate submissions, not as one student's uploads to Canvas.",
-            names::list(&reread)
+            "Names such as {} were read as separate submissions, not as a platform's download.",
+            names::display_name(&entry.name)
         ));
     }
-    parsed_entries
+    Ok((used, entries.into_iter().map(|entry| format::parse(&schemes, entry)).collect()))
 }
 
-/// Returns the keys of the supposed Canvas users that are really assignments, such as `lab_2` in
-/// `lab_2_2026_alice`.
-fn canvas_lookalikes(entries: &[ParsedEntry]) -> BTreeSet<String> {
-    let mut users: BTreeMap<String, Vec<&ParsedEntry>> = BTreeMap::new();
-    for named in entries.iter().filter(|named| named.parsed.platform == Platform::Canvas) {
-        let uploads = users.entry(named.parsed.key.clone()).or_default();
-        if named.entry.is_folder || is_archive(&named.entry) {
-            uploads.push(named);
-        }
+/// Shows some paths of a download, so that staff can write a pattern for them.
+fn nothing_fits(entries: &[Entry]) -> String {
+    let mut paths = BTreeSet::new();
+    for entry in entries {
+        let first_with_code = |folder: &Entry| children(folder).into_iter().find(has_code);
+        let path = std::iter::successors(Some(entry.clone()), first_with_code).take(MAX_DEPTH);
+        paths.insert(names::display_name(&Vec::from_iter(path.map(|part| part.name)).join("/")));
     }
-    let user_count = users.len();
-    users.retain(|_, uploads| is_unlike_canvas(uploads));
-
-    // Unless these are most of the class, staff have copied or unpacked files of a real download.
-    let upload_count: usize = users.values().map(Vec::len).sum();
-    if upload_count <= 2 * (user_count - users.len()) {
-        return BTreeSet::new();
+    if paths.is_empty() {
+        return "it is empty".to_owned();
     }
-    users.into_keys().collect()
-}
-
-/// Returns whether these folders and archives seem to be those of several students. Canvas gives
-/// every file its own number, writes no folders, and rarely has a student with a one-digit number.
-fn is_unlike_canvas(uploads: &[&ParsedEntry]) -> bool {
-    let mut files = BTreeSet::new();
-    let mut numbers = BTreeSet::new();
-    let mut has_lab_number = false;
-    for ParsedEntry { parsed, .. } in uploads {
-        files.insert(names::strip_archive_extension(&parsed.file));
-        numbers.insert(parsed.number);
-        let user = parsed.submitter.identifiers.get(1);
-        has_lab_number |= user.is_some_and(|number| number.trim_start_matches('0').len() <= 1);
-    }
-    let folder_count = uploads.iter().filter(|upload| upload.entry.is_folder).count();
-    files.len() > 1
-        && (numbers.len() < files.len() || folder_count >= layout::MIN_CLASS_SIZE || has_lab_number)
+    format!("no name fits. It has {}. Describe such paths with --pattern", names::list(&paths))
 }
 
 /// Groups the entries by student.
-fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<ParsedEntry>> {
-    let entries = parse_names(entries, notes);
+fn group_by_student(entries: Vec<ParsedEntry>, notes: &mut Vec<String>) -> Vec<Vec<ParsedEntry>> {
     let affixes = common_affixes(&entries);
     let mut students: BTreeMap<StudentKey, Vec<ParsedEntry>> = BTreeMap::new();
     for ParsedEntry { mut parsed, entry } in entries {
@@ -358,7 +351,13 @@ fn latest_submission(
     notes: &mut Vec<String>,
 ) -> Submission {
     entries.sort_by_cached_key(|ParsedEntry { parsed, entry }| {
-        (parsed.local_time, parsed.number, modified_time(entry), entry.name.clone())
+        (
+            parsed.exact_time,
+            parsed.local_time,
+            parsed.number,
+            modified_time(entry),
+            entry.name.clone(),
+        )
     });
 
     // Take out the last entry and those that were uploaded with it, until none are left.
@@ -402,11 +401,21 @@ fn upload(class: &Path, latest: Vec<ParsedEntry>, notes: &mut Vec<String>) -> Su
         last.number
     };
 
+    // A pattern can put the folders of a team's members together.
+    let mut submitters = vec![last.submitter];
+    for ParsedEntry { parsed, .. } in &latest {
+        if last.platform == Platform::Other && !submitters.contains(&parsed.submitter) {
+            submitters.push(parsed.submitter.clone());
+        }
+    }
+    submitters.sort_by(|left, right| left.identifiers.cmp(&right.identifiers));
+
     let mut submission = Submission {
         id: String::new(),
         path,
-        submitters: vec![last.submitter],
-        submitted_at: None,
+        submitters,
+        time_error: last.time_error,
+        submitted_at: last.exact_time,
         time_source: TimeSource::Platform,
         local_time: last.local_time,
         marked_late: last.late,
@@ -464,7 +473,9 @@ fn is_same_upload(parsed: &ParsedName, last: &ParsedName) -> bool {
         Platform::Moodle => true,
         // Late and on-time files were not submitted together.
         Platform::Canvas => parsed.late == last.late,
-        Platform::Blackboard | Platform::Brightspace => parsed.time_text == last.time_text,
+        Platform::Blackboard | Platform::Brightspace | Platform::Other => {
+            parsed.time_text == last.time_text
+        }
         _ => false,
     }
 }

@@ -128,12 +128,13 @@ fn assign_id(
     // hash of the name. If only the second one did, a later submission could take over another
     // student's ID, and with it their grades.
     let is_shared = name_counts.get(&base).is_some_and(|count| *count > 1);
-    if is_shared && submission.platform == Platform::Blackboard {
-        // The logins may differ before their last `_`.
-        let login = platforms::parse_without_canvas(&submission.platform_name, false).key;
-        if names::to_id(&login) != base {
-            return ids.assign(&[&names::with_suffix(&base, &short_hash(&login))]);
-        }
+    // Blackboard's logins may differ before their last `_`.
+    if is_shared
+        && submission.platform == Platform::Blackboard
+        && let Some(parsed) = platforms::blackboard(&submission.platform_name)
+        && names::to_id(&parsed.key) != base
+    {
+        return ids.assign(&[&names::with_suffix(&base, &short_hash(&parsed.key))]);
     }
     match name_and_number(submission) {
         Some((_, number)) if is_shared => ids.assign(&[&names::with_suffix(&base, number)]),

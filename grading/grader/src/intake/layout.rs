@@ -19,7 +19,7 @@ use super::names::{self, display_name};
 use super::numbered::SETTINGS_FILE;
 
 /// This many folders with code suggest a class. Two may well be a student's work and its backup.
-pub(super) const MIN_CLASS_SIZE: usize = 3;
+const MIN_CLASS_SIZE: usize = 3;
 /// The files that staff put next to the submissions.
 const CLASS_FILES: [&str; 3] = ["class.csv", "times.csv", "rubric.toml"];
 
@@ -144,7 +144,7 @@ fn lab_label(name: &str) -> Option<String> {
 
 /// Returns whether these entries are the work of one student. The majority decides, so that a stray
 /// source file or a team called `raft` does not turn a class into one submission.
-fn is_single_submission(entries: &[Entry]) -> bool {
+pub(super) fn is_single_submission(entries: &[Entry]) -> bool {
     if contains(entries, &[SETTINGS_FILE]) {
         return true;
     }

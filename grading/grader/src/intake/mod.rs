@@ -48,6 +48,7 @@ mod lfs;
 mod matching;
 mod names;
 mod numbered;
+mod pattern;
 mod platforms;
 mod refs;
 mod repository;

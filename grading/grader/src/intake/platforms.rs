@@ -1,8 +1,11 @@
 //! Parses the names that course platforms give to submissions.
 
+use super::class_entries::Entry;
+use super::format::Scheme;
 use super::names::{self, is_number};
 use super::submission::{Identity, Platform, Submission};
 use crate::naming::normalize;
+use jiff::Timestamp;
 use jiff::civil::DateTime;
 use std::collections::BTreeSet;
 use unicode_normalization::char::is_combining_mark;
@@ -16,8 +19,14 @@ pub(super) struct ParsedName {
     pub(super) submitter: Identity,
     /// The time as it is written. Files that were uploaded together have the same.
     pub(super) time_text: String,
-    /// That time, if it is understood. Platforms do not name its zone.
+    /// That time, if it is understood and names no zone.
     pub(super) local_time: Option<DateTime>,
+    /// That time, if it names a zone.
+    pub(super) exact_time: Option<Timestamp>,
+    /// Why that time is not understood.
+    pub(super) time_error: Option<String>,
+    /// Whether only old versions or modified sites write the name this way.
+    pub(super) is_unusual: bool,
     pub(super) late: bool,
     /// The platform's number for the file; 0 if there is none. Later files have higher numbers.
     pub(super) number: u64,
@@ -27,7 +36,17 @@ pub(super) struct ParsedName {
     pub(super) file: String,
 }
 
-/// Parses the name of a file or folder in a class.
+/// An entry of a class, with the information in its name.
+pub(super) struct ParsedEntry {
+    pub(super) parsed: ParsedName,
+    pub(super) entry: Entry,
+}
+
+/// The schemes that a name can show. Of two that fit a download equally well, the first is used.
+pub(super) const SCHEMES: [Scheme; 5] =
+    [Scheme::Moodle, Scheme::Brightspace, Scheme::Canvas, Scheme::Blackboard, Scheme::Autolab];
+
+/// Parses the name of a file or folder in a class; `None` if it does not fit the scheme.
 ///
 /// | platform | names |
 /// |---|---|
@@ -36,42 +55,27 @@ pub(super) struct ParsedName {
 /// | Blackboard | `Lab 2_alice_attempt_2026-10-01-23-59-00_raft.zip` |
 /// | Brightspace | `1234-56789 - Alice Carrol - Oct 1, 2026 1159 PM`, and ` - raft.zip` if it is a file |
 /// | Autolab | `alice@example.org_3_handin.zip`: address, version |
-/// | others | `alice`, `alice.zip`, `alice.git` |
-///
-/// In every format the student's own file name comes last, so it could imitate another platform's
-/// format and contain another student's number. If several patterns match, the one that leaves the
-/// longest file name wins.
-pub(super) fn parse(name: &str, is_folder: bool) -> ParsedName {
-    let interpretations = [
-        canvas(name).filter(has_canvas_spelling),
-        brightspace(name),
-        blackboard(name),
-        moodle(name),
-        canvas_anonymous(name),
-    ];
-    let best = interpretations.into_iter().flatten().max_by_key(|parsed| parsed.file.len());
-
-    // The weaker patterns apply only if none of those matches.
-    best.or_else(|| autolab(name, is_folder))
-        .or_else(|| canvas(name))
-        .unwrap_or_else(|| plain(name, is_folder))
-}
-
-/// Parses a name that only resembles Canvas's, such as `lab_2_2026_alice`.
-pub(super) fn parse_without_canvas(name: &str, is_folder: bool) -> ParsedName {
-    blackboard(name).or_else(|| autolab(name, is_folder)).unwrap_or_else(|| plain(name, is_folder))
+pub(super) fn parse(scheme: Scheme, entry: &Entry) -> Option<ParsedName> {
+    let name = &entry.name;
+    match scheme {
+        Scheme::Canvas => canvas_anonymous(name).or_else(|| canvas(name)),
+        Scheme::Moodle => moodle(name),
+        Scheme::Blackboard => blackboard(name),
+        Scheme::Brightspace => brightspace(name),
+        Scheme::Autolab => autolab(name, entry.is_folder),
+        Scheme::Gradescope | Scheme::Plain => None,
+    }
 }
 
 /// Returns whether the person's name is spelled as by Canvas, which reduces it to lower-case
 /// letters, digits and `_`.
-fn has_canvas_spelling(parsed: &ParsedName) -> bool {
-    let person = &parsed.submitter.identifiers[0];
+fn has_canvas_spelling(person: &str) -> bool {
     person.chars().all(|ch| ch.is_alphanumeric() || is_combining_mark(ch) || ch == '_')
-        && *person == person.to_lowercase()
+        && person == person.to_lowercase()
 }
 
 /// Interprets the whole name, without its extension, as the student's.
-fn plain(name: &str, is_folder: bool) -> ParsedName {
+pub(super) fn plain(name: &str, is_folder: bool) -> ParsedName {
     let word = names::strip_archive_extension(name);
     let word = if is_folder { word.strip_suffix(".git").unwrap_or(word) } else { word };
     let file = if is_folder { "" } else { name };
@@ -86,7 +90,7 @@ impl ParsedName {
     }
 }
 
-fn parsed_name(platform: Platform, key: &str, words: &[&str], file: &str) -> ParsedName {
+pub(super) fn parsed_name(platform: Platform, key: &str, words: &[&str], file: &str) -> ParsedName {
     let identity =
         Identity { identifiers: words.iter().map(|word| word.trim().to_owned()).collect() };
     ParsedName {
@@ -95,6 +99,9 @@ fn parsed_name(platform: Platform, key: &str, words: &[&str], file: &str) -> Par
         submitter: identity,
         time_text: String::new(),
         local_time: None,
+        exact_time: None,
+        time_error: None,
+        is_unusual: false,
         late: false,
         number: 0,
         may_be_forged: false,
@@ -128,19 +135,27 @@ fn autolab(name: &str, is_folder: bool) -> Option<ParsedName> {
 
 fn moodle(name: &str) -> Option<ParsedName> {
     let (person, rest) = name.split_once("_assignsubmission_")?;
-    // Moodle removes every `_` from names.
-    let (person, number) = person
-        .split_once('_')
-        .filter(|(person, number)| !person.is_empty() && is_number(number))?;
     let file = rest.split_once('_').map_or("", |(_, file)| file);
-    Some(parsed_name(Platform::Moodle, number, &[person, number], file))
+    let Some((person, number)) = person.rsplit_once('_') else {
+        // The group of all students without a group has no number.
+        return Some(parsed_name(Platform::Moodle, person, &[person], file));
+    };
+    (!person.is_empty() && is_number(number)).then(|| ParsedName {
+        // Moodle removes every `_` from names.
+        is_unusual: person.contains('_'),
+        ..parsed_name(Platform::Moodle, number, &[person, number], file)
+    })
 }
 
-fn blackboard(name: &str) -> Option<ParsedName> {
-    let (person, rest) = name.split_once("_attempt_")?;
+pub(super) fn blackboard(name: &str) -> Option<ParsedName> {
+    let (person, time, file) = name.match_indices('_').find_map(|(index, _)| {
+        let (time, file) = name[index + 1..].split_at_checked("2026-10-01-23-59-00".len())?;
+        DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?;
+        // The word before the time is `attempt` in the site's language.
+        let (person, attempt) = name[..index].rsplit_once('_')?;
+        (!attempt.contains(char::is_numeric)).then_some((person, time, file))
+    })?;
     let (_, login) = person.rsplit_once('_')?;
-    let (time, file) = rest.split_at_checked("2026-10-01-23-59-00".len())?;
-    let local_time = DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?;
 
     // A login can also contain `_`, and `a_smith` is not `b_smith`. So the key has everything that
     // may be part of it, and the class list lookup considers the text before the last `_` as well.
@@ -148,36 +163,30 @@ fn blackboard(name: &str) -> Option<ParsedName> {
     let file = file.trim_start_matches('_');
     Some(ParsedName {
         time_text: time.to_owned(),
-        local_time: Some(local_time),
         ..parsed_name(Platform::Blackboard, key, &[login, person], file)
     })
 }
 
 fn brightspace(name: &str) -> Option<ParsedName> {
-    let fields: Vec<&str> = name.split(" - ").collect();
-    let [numbers, person, rest @ ..] = &fields[..] else { return None };
+    // The space before a hyphen may be missing.
+    let fields: Vec<&str> = name.split("- ").collect();
+    let [numbers, _, rest @ ..] = &fields[..] else { return None };
     let (number, _) = numbers
+        .trim_end()
         .split_once('-')
         .filter(|(user, assignment)| is_number(user) && is_number(assignment))?;
 
     // After a group or a login, the submitter's name comes before the time.
-    let time_index = rest.iter().position(|field| field.contains(char::is_numeric)).unwrap_or(0);
+    let is_time = |field: &&str| {
+        field.split(|ch: char| !ch.is_numeric()).filter(|number| !number.is_empty()).count() > 1
+    };
+    let time_index = rest.iter().position(is_time).unwrap_or(0);
     let (time, file) = rest[time_index..].split_first()?;
+    let person = fields[1..time_index.max(1) + 1].join("- ");
     Some(ParsedName {
-        time_text: (*time).to_owned(),
-        local_time: brightspace_time(time),
-        ..parsed_name(Platform::Brightspace, number, &[person, number], &file.join(" - "))
+        time_text: time.trim().to_owned(),
+        ..parsed_name(Platform::Brightspace, number, &[&person, number], &file.join("- "))
     })
-}
-
-/// Parses a time such as `Oct 1, 2026 926 PM`, which has no colon. If the month name is in another
-/// language, the time remains unknown.
-fn brightspace_time(time: &str) -> Option<DateTime> {
-    let (rest, meridiem) = time.trim().rsplit_once(' ')?;
-    let (day, clock) = rest.rsplit_once(' ')?;
-    let (hour, minute) = clock.split_at_checked(clock.len().checked_sub(2)?)?;
-    let text = format!("{day} {hour}:{minute} {meridiem}");
-    DateTime::strptime("%b %d, %Y %I:%M %p", text).ok()
 }
 
 fn canvas(name: &str) -> Option<ParsedName> {
@@ -194,7 +203,7 @@ fn canvas(name: &str) -> Option<ParsedName> {
     let may_be_forged = positions.next().is_some();
 
     // The person's name comes before the numbers, and the student's file name after them.
-    let late = parts[index - 1] == "LATE" && index > 1;
+    let late = matches!(parts[index - 1], "LATE" | "late") && index > 1;
     let name_end = if late { index - 1 } else { index };
     let person = parts[..name_end].join("_");
     let file = parts[index + 2..].join("_");
@@ -205,6 +214,7 @@ fn canvas(name: &str) -> Option<ParsedName> {
         late,
         number,
         may_be_forged,
+        is_unusual: !has_canvas_spelling(&person),
         ..parsed_name(Platform::Canvas, &key, &[&person, parts[index]], &file)
     })
 }

@@ -26,6 +26,8 @@ pub struct Submission {
     pub(super) time_source: TimeSource,
     /// The time as the platform wrote it, if that has no zone.
     pub(super) local_time: Option<DateTime>,
+    /// Why the time in its name cannot be read, unless staff have given one.
+    pub(super) time_error: Option<String>,
     /// Whether the platform's file name marks it as late. Only Canvas does this.
     pub marked_late: bool,
     /// The platform's number for the last submitted file; 0 if there is none. Later submissions
@@ -117,11 +119,13 @@ pub enum Platform {
     GitHub,
     /// Manually named folders or archives.
     Plain,
+    /// A download that is read with a pattern.
+    Other,
 }
 
 impl Platform {
     /// All platforms.
-    pub(crate) const ALL: [Platform; 7] = [
+    pub(crate) const ALL: [Platform; 8] = [
         Platform::Canvas,
         Platform::Moodle,
         Platform::Gradescope,
@@ -129,6 +133,7 @@ impl Platform {
         Platform::Brightspace,
         Platform::GitHub,
         Platform::Plain,
+        Platform::Other,
     ];
 
     /// Returns whether students submit commits instead of files.
@@ -216,6 +221,9 @@ impl Submission {
         self.submitted_at = Some(time);
         self.time_source = source;
         self.local_time = None;
+        if !source.is_repository() {
+            self.time_error = None;
+        }
     }
 
     /// Reinterprets the submission time in this time zone. Blackboard and Brightspace report local

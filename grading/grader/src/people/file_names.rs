@@ -23,6 +23,7 @@ pub(crate) fn file_name_form(platform: Platform, name: &str) -> String {
         }
         // A plain folder may be a GitHub repository without its history.
         Platform::GitHub | Platform::Plain => slug(name),
+        Platform::Other => name.replace(' ', "_"),
         Platform::Gradescope | Platform::Blackboard | Platform::Brightspace => name.to_owned(),
     };
     normalize(&sanitized)

@@ -281,8 +281,10 @@ fn add(map: &mut PeopleByWord, word: String, index: usize) {
 /// Indexes people and groups by the names that a platform gives to their files.
 fn index_file_names(platform: Platform, people: &[Person]) -> FileNames {
     // On these platforms each site chooses the order of first and last names.
-    let has_any_order =
-        matches!(platform, Platform::Canvas | Platform::Moodle | Platform::Brightspace);
+    let has_any_order = matches!(
+        platform,
+        Platform::Canvas | Platform::Moodle | Platform::Brightspace | Platform::Other
+    );
 
     let mut names = PeopleByWord::new();
     let mut groups = PeopleByWord::new();

@@ -212,7 +212,7 @@ fn reads_brightspace_submissions() {
     let fixture = Fixture::with_files(&[
         ("397-2557 - Alice Brown - Oct 1, 2026 926 PM/lab.zip", &lab),
         ("397-2557 - Alice Brown - Oct 2, 2026 1159 AM/election.rs", b"new"),
-        ("398-2557 - Bob Clark - Okt 1, 2026 926 PM - lab.zip", &lab),
+        ("398-2557 - Bob Clark - loka 1, 2026 926 PM - lab.zip", &lab),
         ("index.html", b"<html>"),
     ]);
     let contents = fixture.find();

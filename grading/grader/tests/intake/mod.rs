@@ -3,6 +3,7 @@
 mod added_entries;
 mod class;
 mod guesses;
+mod layouts;
 mod properties;
 mod submissions;
 mod unusual_entries;
