@@ -68,8 +68,7 @@ pub(crate) fn would_be_converted(text: &str) -> bool {
     // A date with the name of a month, such as `Sep-12`.
     let word: String =
         text.chars().filter(|ch| ch.is_alphabetic()).collect::<String>().to_lowercase();
-    let is_month =
-        word.len() > 2 && MONTHS.iter().any(|names| names[0].starts_with(&word));
+    let is_month = word.len() > 2 && MONTHS.iter().any(|names| names[0].starts_with(&word));
     let is_date = text.chars().all(|ch| ch.is_ascii_alphanumeric() || " .,/-".contains(ch))
         && text.contains(|ch: char| ch.is_ascii_digit());
 

@@ -200,10 +200,8 @@ fn reads_blackboard_classes_and_keeps_the_last_attempt() {
     assert_eq!(ids(&contents), ["alice", "bob"]);
     assert_eq!(extract(&contents.submissions[0], &student_file_list()).files[ELECTION], b"new");
     assert!(contents.submissions[0].submitted_at > contents.submissions[1].submitted_at);
-    assert_note(
-        &contents.notes,
-        "it is newer than `Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip`",
-    );
+    let [earlier] = &contents.submissions[0].earlier[..] else { panic!("expected one") };
+    assert_eq!(extract(earlier, &student_file_list()).files[ELECTION], b"old");
 }
 
 #[test]
