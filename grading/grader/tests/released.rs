@@ -82,12 +82,22 @@ fn assert_tests_and_points_are_kept(release: &str) {
     }
 }
 
-/// The archive has a grades folder that `8675392e` wrote for labs 2A and 2B, without its pages. Ana's
-/// earlier commit counts, and Ben's lab 2B is capped. Cy and Dee are a late team with one late day
-/// each, and Dee has an extension. Eve has handed in nothing.
+/// Each archive has a grades folder that a release wrote for labs 2A and 2B, without its pages.
 pub(crate) fn released_grades_open_with_the_same_points() {
+    // Ana's earlier commit counts, and Ben's lab 2B is capped. Cy and Dee are a late team with one
+    // late day each, and Dee has an extension. Eve has handed in nothing.
+    assert_opens(include_bytes!("released/8675392e.tar.gz"), &[50.0, 37.5, 40.0, 45.0, 0.0], &[]);
+
+    // Ana's earlier commit counts. A fetch shows that Ben's fix is backdated, and staff have chosen
+    // Cy's commit. Dee and Eve are a late team, and Dee has an extension. Fay's upload is late by
+    // `times.csv`. Gus has handed in nothing.
+    let points = [50.0, 34.5, 47.5, 47.5, 42.5, 47.5, 0.0];
+    assert_opens(include_bytes!("released/ec53f99f.tar.gz"), &points, &["ben"]);
+}
+
+fn assert_opens(archive: &[u8], expected_points: &[f64], undecided: &[&str]) {
     let folder = temp_dir();
-    let archive = GzDecoder::new(&include_bytes!("released/8675392e.tar.gz")[..]);
+    let archive = GzDecoder::new(archive);
     tar::Archive::new(archive).unpack(folder.path()).expect("the folder is writable");
     let store = Store::open(&folder.path().join("grades")).expect("it has grades");
     let written_grades = || {
@@ -102,8 +112,10 @@ pub(crate) fn released_grades_open_with_the_same_points() {
     for _ in 0..2 {
         let rows = write_grades(&store).rows;
         let points = Vec::from_iter(rows.iter().map(|row| row.points("lab2").points));
-        assert_eq!(points, [50.0, 37.5, 40.0, 45.0, 0.0]);
+        assert_eq!(points, expected_points);
         assert_eq!(written_grades(), released);
-        assert!(rows.iter().all(|row| row.member.flags.is_empty() && row.caveats.is_empty()));
+        let flagged = rows.iter().filter(|row| !row.member.flags.is_empty());
+        assert_eq!(Vec::from_iter(flagged.map(|row| row.member.id.as_str())), undecided);
+        assert!(rows.iter().all(|row| row.caveats.is_empty()));
     }
 }
