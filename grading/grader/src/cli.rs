@@ -2,10 +2,11 @@
 
 use crate::delivery::cli::{Command as Delivery, GradesArgument};
 use crate::grades::decisions::Verdict;
+use crate::grades::questions::{path_option, quote};
 use crate::intake::Scheme;
 use crate::sandbox::Level;
 use anyhow::{Context, anyhow};
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::{Path, PathBuf};
 
@@ -80,8 +81,8 @@ pub enum Command {
         after_help = "Examples:\n  cargo grade choose alice lab2a 1f3c9e2 --time '2026-09-30 \
                       12:00'\n  cargo grade choose alice lab2 origin/raft\n  cargo grade choose \
                       alice lab2a\n\nThe commit counts in later runs too, whatever the student \
-                      pushes. Without a commit, the usual rules apply again, and the part's flags \
-                      are dismissed."
+                      pushes. Without a commit or a time, the usual rules apply again, and the \
+                      part's flags are dismissed."
     )]
     Choose(ChooseArguments),
     /// Record that students have the solutions up to a part.
@@ -128,6 +129,23 @@ pub enum Command {
     #[command(flatten)]
     #[allow(missing_docs)]
     Delivery(Delivery),
+}
+
+impl RunArguments {
+    /// Returns the command that repeats this run for the whole class, without `--out`.
+    pub(crate) fn command_line(&self) -> String {
+        let mut line = format!("cargo grade run {}", quote(&self.class.to_string_lossy()));
+        line.extend(self.part.iter().map(|part| format!(" --part {}", quote(part))));
+        line += &path_option("--people", self.people.as_deref());
+        line += &path_option("--times", self.times.as_deref());
+        line += &path_option("--rubric", self.rubric.as_deref());
+        if let Some(level) = self.sandbox.and_then(|level| level.to_possible_value()) {
+            line += &format!(" --sandbox {}", level.get_name());
+        }
+        line.extend(self.apart.then_some(" --apart"));
+        line.extend(self.is_final.then_some(" --final"));
+        line
+    }
 }
 
 impl Command {
@@ -440,8 +458,9 @@ pub struct ChooseArguments {
     /// Any revision that git accepts, such as a commit ID, a branch, a tag or HEAD~2.
     #[arg(value_name = "COMMIT")]
     pub commit: Option<String>,
-    /// When the commit counts as handed in, in the course's time zone [default: its commit date].
-    #[arg(long, value_name = "TIME", requires = "commit")]
+    /// When the commit, or else the graded files, count as handed in, in the course's time zone
+    /// [default: the commit date].
+    #[arg(long, value_name = "TIME")]
     pub time: Option<String>,
     /// The folder with the submissions [default: that of the last run].
     #[arg(long, value_name = "CLASS")]

@@ -217,7 +217,7 @@ pub(crate) fn urls_are_only_text() {
     let entries = std::fs::read_dir(course.path().join("class")).expect("it is readable");
     let mut names: Vec<_> = entries.flatten().map(|entry| entry.file_name()).collect();
     names.sort();
-    assert_eq!(names, [".fetches", "_.._ana", "class.csv"]);
+    assert_eq!(names, [".failed-clones.json", ".fetches", "_.._ana", "class.csv"]);
 
     course.add("class/class.csv", b"id\nana\n");
     assert!(clone(&course, &[], 2).contains("names no repositories"));
@@ -269,4 +269,24 @@ pub(crate) fn a_server_that_wants_a_password_or_hangs_is_listed() {
         let output = clone(&course, &["--timeout", timeout], 1);
         assert!(output.contains(cause), "{output}");
     }
+}
+
+pub(crate) fn a_failed_clone_or_update_is_flagged_until_it_succeeds() {
+    let course = course(&[("ana", "main"), ("bob", "main")]);
+    let list = "id,group,repository\nana,,server/ana\nbob,,server/bob\nx,T,server/team\ny,T,\n";
+    course.add("class/class.csv", list.as_bytes());
+    let flagged = || {
+        // Only `y` gets this URL. It is a local path, but contains a login.
+        clone(&course, &["--url", "./https://secret@host/{id}"], 1);
+        let mut matches = grader::people::MatchedClass::default();
+        grader::commands::clone::flag_failures(&course.path().join("class"), &mut matches).unwrap();
+        assert!(!format!("{matches:?}").contains("secret"), "{matches:?}");
+        Vec::from_iter(matches.flags.into_keys())
+    };
+    assert_eq!(flagged(), ["x", "y"]);
+
+    course.add("class/class.csv", list.replace("y,T,", "y,T,server/team").as_bytes());
+    assert_eq!(flagged(), ["x", "y"]);
+    std::fs::rename(course.path().join("server/bob"), course.path().join("server/team")).unwrap();
+    assert_eq!(flagged(), ["bob"]);
 }

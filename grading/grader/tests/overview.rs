@@ -119,8 +119,8 @@ fn a_recommended_command_decides_only_its_own_question() {
     let mut ana = row("ana", [NotGraded; 2], "held");
     ana.student = with_lab2b(ana.student, student("", [NotGraded; 2], "the disk is full"));
     let questions = Gradebook::default().questions(&ana);
-    assert_eq!(questions[0].commands[1], "cargo grade settle ana zero --part lab2a --why REASON");
-    assert_eq!(questions[1].commands[0], "cargo grade settle ana grade --part lab2b");
+    assert_eq!(questions[0].answers[1].command, "cargo grade settle ana zero --part lab2a");
+    assert_eq!(questions[1].answers[0].command, "cargo grade settle ana grade --part lab2b");
 }
 
 #[test]
@@ -195,4 +195,17 @@ fn the_class_page_counts_a_team_once_whatever_its_members_did_before() {
     write_grades(&store);
     let page = read_text(&folder, "class.html");
     assert!(page.contains("lab1: median 6.25") && page.contains("lab2: median 6.25"), "{page}");
+}
+
+#[test]
+fn a_cap_is_explained_next_to_the_scores() {
+    let mut bo = student("bo", [Passed, Failed], "voted twice");
+    lab2a(&mut bo).results[1].loses_data = true;
+    let (folder, store) = store(&[bo]);
+    write_grades(&store);
+    let page = read_text(&folder, "reports/bo.html");
+    for score in ["<b>6.25</b>", "<h2>lab2a: 6.25"] {
+        let next = page.lines().skip_while(|line| !line.contains(score)).nth(1);
+        assert!(next.is_some_and(|line| line.contains("is limited to 6.25")), "{page}");
+    }
 }

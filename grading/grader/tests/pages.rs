@@ -30,15 +30,23 @@ pub(crate) fn the_staff_page_sorts_and_reports_fit_a_narrow_window() {
     );
     write_grades(&store);
 
-    let [grade, zero] = ["grade", "zero --why REASON"]
-        .map(|words| format!("cargo grade settle a {words} --grades {}", folder.path().display()));
+    let [grade, zero] = ["grade", "zero"].map(|words| {
+        format!("cargo grade settle a {words} --part lab2a --grades {}", folder.path().display())
+    });
 
     let mut browser = Browser::start();
     let address = |name: &str| folder.path().join(name).display().to_string();
     browser.open(&address("staff.html"));
     assert_eq!(
         browser.eval("[...document.querySelector('tbody tr').cells].map(cell => cell.textContent)"),
-        json!(["<b>A</b> a", "S1", "?", "?", "0", format!("Why.{grade}{zero}")])
+        json!(["<b>A</b> a", "S1", "?", "?", "0", "Needs a decision"])
+    );
+    assert_eq!(
+        browser.eval("[...document.querySelectorAll('.question li')].map(li => li.textContent)"),
+        json!([
+            format!("Run the held tests → the points are known after grading{grade}"),
+            format!("Give no points for them → lab2a: 0, total: 0{zero}")
+        ])
     );
     // A word in a column of numbers sorts like an empty cell.
     browser.eval("document.querySelector('td.number').textContent = 'excused'");
@@ -47,7 +55,7 @@ pub(crate) fn the_staff_page_sorts_and_reports_fit_a_narrow_window() {
         let links: Vec<String> =
             order.chars().map(|id| format!("staff-reports/{id}.html")).collect();
         assert_eq!(
-            browser.eval("[...document.links].map(link => link.getAttribute('href'))"),
+            browser.eval("[...document.querySelectorAll('td:first-child a')].map(a => a.getAttribute('href'))"),
             json!(links)
         );
     }

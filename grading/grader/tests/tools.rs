@@ -26,6 +26,7 @@ fn main() -> std::process::ExitCode {
         clone::unusual_names_and_settings_stop_no_update,
         clone::teams_are_those_of_a_run,
         clone::the_example_class_has_committed_all_its_work,
+        clone::a_failed_clone_or_update_is_flagged_until_it_succeeds,
         clone::urls_are_only_text,
         clone::a_server_that_wants_a_password_or_hangs_is_listed,
         real_submissions::histories_that_may_hide_work_are_flagged,

@@ -2,28 +2,31 @@
 //! in.
 //!
 //! The grader *flags* a submission if the wrong version or time may count. Given a commit, this
-//! command grades it instead of the newest version. Without one, it dismisses the flags.
+//! command grades it instead of the newest version. Given only a time, it applies that to the
+//! graded files. Otherwise, it dismisses the flags.
 
 use crate::cli::ChooseArguments;
 use crate::commands::regrade::Regrade;
 use crate::commands::{course_files, diff};
 use crate::dates::{self, ParsedDate};
-use crate::grades::choices::{Choice, Choices, ChosenVersion};
-use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
-use crate::grades::ledger::Ledger;
+use crate::grades::choices::{Choice, ChosenVersion};
+use crate::grades::gradebook::{Gradebook, RUBRIC_FILE, Row};
 use crate::grades::lookup;
 use crate::grades::record::Student;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use crate::intake::{Concern, Flag, History, TimeSource};
+use crate::grades::term::Term;
+use crate::intake::{History, TimeSource};
 use crate::people::{Rubric, format_time};
 use crate::report::summary;
 use crate::runner::kit::Kit;
 use crate::runner::session::{Options, Work};
 use crate::runner::submission::SubmittedFiles;
 use anyhow::{Context, anyhow, bail};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use labs::error::CliError;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 /// Runs the command.
@@ -35,23 +38,36 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
     let prefix = arguments.part.to_lowercase();
     let parts = std::slice::from_ref(&prefix);
     let row = lookup::rows_in(&store, &arguments.student, parts)?.swap_remove(0);
-    let students = assigned_results(&store, &row, &prefix)?;
+    let mut term = Term::load(&store)?;
+    let students = assigned_results(&term, &row, &prefix);
+
+    // A part without results can have flags too.
+    let mut parts = BTreeSet::from_iter(students.iter().flat_map(|own| own.parts.keys().cloned()));
+    if arguments.commit.is_none() && arguments.time.is_none() {
+        for member in term.members.iter().filter(|member| member.id == row.member.id) {
+            parts.extend(member.flags.keys().filter(|part| part.starts_with(&prefix)).cloned());
+        }
+    }
 
     let before = summary::load_previous(&store)?;
     let gradebook = match (&students[..], &arguments.commit) {
-        ([], _) => {
+        _ if parts.is_empty() => {
             return Err(CliError::usage(format!(
                 "{} has no results for `{prefix}`. Grade that part first with `cargo grade run`",
                 row.member.id
             )));
         }
         (_, None) => {
-            for student in &without_unrelated_choices(&store, &students, &row)? {
-                dismiss_flags(&store, student, &row)?;
+            match &arguments.time {
+                Some(time) => {
+                    choose_time(&mut term, &row, &parts, time).map_err(CliError::usage)?
+                }
+                None => dismiss_flags(&mut term, &row, &parts),
             }
+            save(&store, &term)?;
             summary::write(&store)?
         }
-        ([student], Some(commit)) => choose_commit(&store, student, commit, arguments)?,
+        ([student], Some(commit)) => choose_commit(&store, term, student, commit, arguments)?,
         (_, Some(_)) => {
             return Err(CliError::usage(format!(
                 "cannot choose one commit for `{prefix}`: {} has different submissions for its \
@@ -66,21 +82,22 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
 
 /// Returns the results that the runs have assigned to a student in the parts with this prefix, by
 /// submission. There are several if the student has changed teams.
-fn assigned_results(store: &Store, row: &Row, prefix: &str) -> Result<Vec<Student>, CliError> {
+fn assigned_results(term: &Term, row: &Row, prefix: &str) -> Vec<Student> {
     let mut by_id: BTreeMap<String, BTreeMap<_, _>> = BTreeMap::new();
     for part in row.student.parts.keys().filter(|part| part.starts_with(prefix)) {
-        if let Some(id) = row.member.usual_submission(store, part)?
-            && let Some(result) = store.student(&id)?.unwrap_or_default().parts.remove(part)
+        if let Some(id) = term.assigned(row, part)
+            && let Some(result) = term.versions.newest.get(&id).and_then(|own| own.parts.get(part))
         {
-            by_id.entry(id).or_default().insert(part.clone(), result);
+            by_id.entry(id).or_default().insert(part.clone(), result.clone());
         }
     }
-    Ok(by_id.into_iter().map(|(id, parts)| Student { id, parts }).collect())
+    by_id.into_iter().map(|(id, parts)| Student { id, parts }).collect()
 }
 
 /// Records that a commit counts for the parts of these results, and grades it.
 fn choose_commit(
     store: &Store,
+    mut term: Term,
     student: &Student,
     commit: &str,
     arguments: &ChooseArguments,
@@ -95,9 +112,9 @@ fn choose_commit(
         read_version(store, &kit, &student.id, commit, arguments).map_err(CliError::usage)?;
 
     for part in &parts {
-        allow_lower_points(store, &student.id, part)?;
-        Choices::add(store, &student.id, part, Choice::Version(version.clone()))?;
+        term.choose(&student.id, part, Choice::Version(version.clone()));
     }
+    save(store, &term)?;
 
     // Grade the commit under the same conditions as the version that it replaces.
     let mut regrade = Regrade::load(store, std::slice::from_ref(student))?;
@@ -106,72 +123,61 @@ fn choose_commit(
     regrade.grade(store, options)
 }
 
-/// Leaves out the parts with a chosen commit if another one has a flag. The command then answers
-/// that flag, and must not undo an earlier decision.
-fn without_unrelated_choices(
-    store: &Store,
-    students: &[Student],
-    row: &Row,
-) -> Result<Vec<Student>, CliError> {
-    let has_flags =
-        |part: &String| row.member.flags.get(part).is_some_and(|flags| !flags.is_empty());
-    let mut students = students.to_vec();
-    if !students.iter().flat_map(|student| student.parts.keys()).any(has_flags) {
-        return Ok(students);
-    }
-
-    let choices = Choices::load(store)?;
-    for Student { id, parts } in &mut students {
-        for part in Vec::from_iter(parts.keys().cloned()) {
-            if choices.version(id, &part).is_some() && !has_flags(&part) {
-                note!("the choice for {part} still applies. To withdraw it, name only that part");
-                parts.remove(&part);
-            }
-        }
-    }
-    Ok(students)
+fn save(store: &Store, term: &Term) -> Result<(), CliError> {
+    term.ledger.save(store)?;
+    term.choices.save(store)
 }
 
-/// Dismisses the flags of these results, and withdraws any earlier choice of a commit.
-fn dismiss_flags(store: &Store, student: &Student, row: &Row) -> Result<(), CliError> {
-    let Student { id, parts } = student;
-    // Read the stored flags, because the gradebook omits those that were dismissed before.
-    let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-    for part in parts.keys() {
-        let owners = members.iter().filter(|member| member.submission_for(part) == Some(id));
-        let mut flags: Vec<Flag> =
-            owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
-
-        // The flags of backdated and earlier commits are calculated with the grades.
-        let choices = Choices::load(store)?;
-        let known =
-            row.member.flags.get(part).into_iter().flatten().chain(choices.dismissed(id, part));
-        flags.extend(
-            known
-                .filter(|flag| matches!(flag.concern, Concern::Backdated(_) | Concern::Version))
-                .cloned(),
-        );
-
-        if choices.version(id, part).is_some() {
-            allow_lower_points(store, id, part)?;
-            note!("the choice for {part} is withdrawn. Repeat `cargo grade run` to grade it again");
+/// Records when the graded files of these parts count as handed in.
+fn choose_time(
+    term: &mut Term,
+    row: &Row,
+    parts: &BTreeSet<String>,
+    text: &str,
+) -> anyhow::Result<()> {
+    let time = parse_time(text, &term.rubric.time_zone())?;
+    for part in parts {
+        if term.assigned(row, part).is_some_and(|id| term.choices.version(&id, part).is_some()) {
+            bail!("cannot set only the time of {part}: a commit was chosen. Name the commit too");
         }
-        Choices::add(store, id, part, Choice::Dismissed(flags))?;
+        if term.choose_time(row, part, time).is_none() {
+            bail!(
+                "cannot set the time of {part}: no deadline is recorded for this submission. Check \
+                 that the part has a deadline and the submission a time, and repeat the run"
+            );
+        }
     }
     Ok(())
 }
 
-/// Removes a submission's recorded work for a part from the ledger. Otherwise that work would still
-/// count wherever it earns more than the version that staff chose.
-fn allow_lower_points(store: &Store, id: &String, part: &str) -> Result<(), CliError> {
-    let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-    let mut ledger = Ledger::load(store)?;
-    for member in members.iter().filter(|member| member.submission_for(part) == Some(id)) {
-        if ledger.entries(member).get(part).is_some_and(|entry| entry.submission == *id) {
-            ledger.forget(&member.id, part);
+/// Dismisses the flags of these parts, and withdraws earlier choices. If a part has a flag, the
+/// command answers that flag, and must not undo the choice for another part.
+fn dismiss_flags(term: &mut Term, row: &Row, parts: &BTreeSet<String>) {
+    let has_flags = |part: &String| row.member.flags.contains_key(part);
+    for part in parts {
+        match term.assigned(row, part).and_then(|id| term.choices.get(&id, part)) {
+            None | Some(Choice::Dismissed(_)) => {}
+            Some(_) if !has_flags(part) && parts.iter().any(has_flags) => {
+                note!("the choice for {part} still applies. To withdraw it, name only that part");
+                continue;
+            }
+            Some(Choice::Time { .. }) if has_flags(part) => {}
+            Some(Choice::Time { .. }) => note!("the time chosen for {part} is withdrawn"),
+            Some(Choice::Version(_)) => note!(
+                "the choice for {part} is withdrawn. Repeat `cargo grade run` to grade it again"
+            ),
         }
+        term.dismiss(row, part);
     }
-    ledger.save(store)
+}
+
+fn parse_time(text: &str, zone: &TimeZone) -> anyhow::Result<Timestamp> {
+    let cause = match dates::parse(text, zone) {
+        Ok(ParsedDate::Local(time) | ParsedDate::Exact(time)) => return Ok(time),
+        Ok(ParsedDate::Day(_)) => "the time of day is missing".to_owned(),
+        Err(cause) => cause.to_string(),
+    };
+    bail!("invalid time `{text}`: {cause}. Write it as 2026-10-01 23:59")
 }
 
 /// Copies a commit's lab files from the class into the grades folder.
@@ -214,16 +220,7 @@ fn read_version(
     let zone = store.read_json::<Rubric>(RUBRIC_FILE)?.unwrap_or_default().time_zone();
     if let Some(text) = &arguments.time {
         submitted.source = TimeSource::List;
-        submitted.time = match dates::parse(text, &zone) {
-            Ok(ParsedDate::Local(time) | ParsedDate::Exact(time)) => time,
-            Ok(ParsedDate::Day(_)) => {
-                bail!(
-                    "invalid time `{text}`: the time of day is missing. Write it as 2026-10-01 \
-                     23:59"
-                )
-            }
-            Err(cause) => bail!("invalid time `{text}`: {cause}. Write it as 2026-10-01 23:59"),
-        };
+        submitted.time = parse_time(text, &zone)?;
     }
 
     let SubmittedFiles { files, mut notes, .. } = SubmittedFiles::new(id, extracted, kit);

@@ -170,6 +170,10 @@ impl Run<'_> {
         };
         let mut batches =
             read_rows(&mut class, &parts, lists, arguments).map_err(CliError::usage)?;
+        for batch in &mut batches {
+            super::clone::flag_failures(&arguments.class, &mut batch.matches)?;
+            batch.matches.command = Some(arguments.command_line());
+        }
         let parts = Vec::from_iter(batches.iter().flat_map(|batch| batch.parts.clone()));
 
         // Read the submissions. Only a dry run compares them with the released solutions here. A

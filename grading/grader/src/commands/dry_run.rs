@@ -2,7 +2,7 @@
 //! anything.
 
 use crate::grades::candidates::earlier_uploads;
-use crate::grades::choices::{Choice, Choices};
+use crate::grades::choices::Choices;
 use crate::grades::earlier::Deadlines;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::member::{Member, Timing, with_unlisted};
@@ -37,7 +37,7 @@ pub fn print(
         for line in &matches.details {
             say!("{}", one_line(line));
         }
-        for note in notes(submissions, matches, rubric, parts, choices) {
+        for note in notes(submissions, matches, rubric, parts, choices, store) {
             note!("{note}");
         }
     }
@@ -71,28 +71,26 @@ pub fn notes(
     rubric: &Rubric,
     parts: &[String],
     choices: &Choices,
+    store: &Store,
 ) -> Vec<String> {
     // A gradebook has these notes even without results.
     let mut rows = Vec::new();
     for student in with_unlisted(matches, submissions) {
-        let Some(submission) = submission_of(&student, submissions) else { continue };
         let mut member = Member { id: student.person.id.clone(), ..Member::default() };
+        member.submission.clone_from(&student.submission);
         for part in parts.iter().filter(|part| counts_for(&student.person, part)) {
-            member.record_submission(part, &student.person, submission, rubric);
-            let Some(flags) = member.flags.get_mut(part) else { continue };
-            match choices.get(&submission.id, part) {
-                Some(Choice::Version(_)) => flags.clear(),
-                Some(Choice::Dismissed(dismissed)) => {
-                    flags.retain(|flag| !dismissed.contains(flag))
-                }
-                None => {}
+            if let Some(submission) = submission_of(&student, submissions) {
+                member.record_submission(part, &student.person, submission, rubric);
             }
+            member.record_run(part, matches);
         }
+        choices.remove_decided(&mut member);
         member.localize_flags(rubric);
         rows.push(Row { member, ..Row::default() });
     }
 
-    let gradebook = Gradebook { rows, rubric: rubric.clone(), ..Gradebook::default() };
+    let folder = store.path.clone();
+    let gradebook = Gradebook { rows, folder, rubric: rubric.clone(), ..Gradebook::default() };
     [gradebook.time_notes(), gradebook.flag_notes()].concat()
 }
 

@@ -11,14 +11,13 @@ use crate::commands::course_files;
 use crate::commands::diff;
 use crate::commands::regrade::{self, Regrade};
 use crate::grades::decisions::{Decision, Decisions, Verdict};
-use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, Row};
-use crate::grades::ledger::Ledger;
+use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::lookup;
 use crate::grades::record::is_selected;
 use crate::grades::record::{PartResult, Student};
-use crate::grades::released::Releases;
 use crate::grades::run_state::is_pending;
 use crate::grades::store::Store;
+use crate::grades::term::Term;
 use crate::intake::Concern;
 use crate::report::summary;
 use crate::runner::session::Options;
@@ -78,7 +77,7 @@ fn has_flag(row: &Row, part: &str, concern: &Concern) -> bool {
 
 /// Keeps or lowers the points that a change would lower. Returns whether there were any.
 fn settle_kept(store: &Store, rows: &[Row], arguments: &SettleArguments) -> Result<bool, CliError> {
-    let mut ledger = Ledger::load(store)?;
+    let mut term = Term::load(store)?;
     let mut is_settled = false;
     for row in rows {
         for part in row.kept.keys().filter(|part| is_selected(part, &arguments.part)) {
@@ -86,16 +85,11 @@ fn settle_kept(store: &Store, rows: &[Row], arguments: &SettleArguments) -> Resu
             if !has_flag(row, part, &Concern::Lower) && !arguments.is_specific() {
                 continue;
             }
-            if arguments.verdict == Verdict::Keep {
-                ledger.confirm(&row.member.id, part);
-            } else {
-                ledger.forget(&row.member.id, part);
-                ledger.release_late_days(row);
-            }
+            term.settle_kept(row, part, arguments.verdict);
             is_settled = true;
         }
     }
-    ledger.save(store)?;
+    term.ledger.save(store)?;
     Ok(is_settled)
 }
 
@@ -105,8 +99,8 @@ fn settle_matches(
     rows: &[Row],
     arguments: &SettleArguments,
 ) -> Result<bool, CliError> {
-    let mut releases = Releases::load(store)?;
-    let mut decided = Vec::new();
+    let mut term = Term::load(store)?;
+    let mut is_settled = false;
     for row in rows {
         for part in row.student.parts.keys().filter(|part| is_selected(part, &arguments.part)) {
             // An earlier decision changes only if the student and the part are named.
@@ -115,34 +109,20 @@ fn settle_matches(
                 continue;
             }
 
-            let Some(id) = row.member.usual_submission(store, part)? else { continue };
+            let Some(id) = term.assigned(row, part) else { continue };
             let versions = store.versions(&id)?;
             let mut results = versions.iter().filter_map(|version| version.parts.get(part));
-            if is_open || results.any(|result| releases.is_match(part, result)) {
-                releases.decide(&id, part, arguments.verdict);
-                decided.push((id, part));
+            if is_open || results.any(|result| term.releases.is_match(part, result)) {
+                term.settle_match(&id, part, arguments.verdict);
+                is_settled = true;
             }
         }
     }
-    if decided.is_empty() {
+    if !is_settled {
         return Ok(false);
     }
-
-    // A rejected match must not keep the points that it had before.
-    let mut ledger = Ledger::load(store)?;
-    let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-    if arguments.verdict == Verdict::Zero {
-        for member in &members {
-            for (part, entry) in ledger.entries(member) {
-                let is_rejected = decided.contains(&(entry.submission, &part));
-                if is_rejected && releases.is_match(&part, &entry.result) {
-                    ledger.forget(&member.id, &part);
-                }
-            }
-        }
-    }
-    ledger.save(store)?;
-    releases.save(store)?;
+    term.ledger.save(store)?;
+    term.releases.save(store)?;
     Ok(true)
 }
 
@@ -214,13 +194,8 @@ pub fn record_decision(
             }
             parts.insert(name.clone());
             decisions.push(Decision {
-                submission: version.id.clone(),
-                part: Some(name.clone()),
-                files: part.files.clone(),
-                notes: part.notes.clone(),
-                tests: Some(part.ungraded_tests().cloned().collect()),
-                verdict: arguments.verdict,
                 reason: arguments.reason.clone().unwrap_or_default(),
+                ..Decision::new(&version.id, name, part, arguments.verdict)
             });
         }
     }

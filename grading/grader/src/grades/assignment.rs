@@ -60,7 +60,17 @@ pub(super) fn update(
         if let Some(record) = record.filter(|record| record.id != student.person.id) {
             former_ids.insert(&student.person.id, &record.id);
         }
-        members.push(run.member(student, record.cloned().unwrap_or_default()));
+        // A student who has never had a submission has no record, but may have flags.
+        let mut old = record.cloned().unwrap_or_default();
+        let mut without_work = previous.iter().filter(|other| other.submission.is_none());
+        if let Some(own) = without_work.find(|other| other.id == student.person.id) {
+            old.flags.extend(own.flags.clone());
+        }
+        let mut member = run.member(student, old);
+        for part in parts {
+            member.record_run(part, matches);
+        }
+        members.push(member);
     }
 
     // Students who submitted nothing this time and are missing from the class list keep their

@@ -105,7 +105,8 @@ pub(super) fn add_flags(
         );
         let concern = Concern::Backdated(commit);
         if choices.dismissed(id, part).iter().all(|flag| flag.concern != concern) {
-            row.member.flags.entry(part.clone()).or_default().push(Flag::new(message, concern));
+            let flag = Flag { commits: vec![submitted.clone()], ..Flag::new(message, concern) };
+            row.member.flags.entry(part.clone()).or_default().push(flag);
         }
     }
 }

@@ -4,7 +4,8 @@
 //! rebase. With `cargo grade choose`, staff then either pick a commit or dismiss the flags. These
 //! choices are stored in the grades folder, and applied whenever grades are calculated.
 
-use crate::grades::member::{Member, Timing};
+use crate::grades::attempts::Attempt;
+use crate::grades::member::Member;
 use crate::grades::record::Student;
 use crate::grades::store::Store;
 use crate::intake::{Concern, Flag, SubmissionTime};
@@ -24,6 +25,20 @@ pub enum Choice {
     Version(ChosenVersion),
     /// The usual rules apply, in spite of these flags.
     Dismissed(Vec<Flag>),
+    /// The usual rules apply, but one version has another time.
+    Time {
+        /// The hash of its lab files.
+        files: String,
+        /// The time that counts for it.
+        submitted: SubmissionTime,
+        /// The flags that staff have dismissed.
+        dismissed: Vec<Flag>,
+    },
+}
+
+/// Returns the key for the choices about a student's missing work. No submission has such an ID.
+pub(super) fn student_key(member: &Member) -> String {
+    format!("student/{}", member.id)
 }
 
 /// A commit that staff have chosen. Its files are stored, so it outlives a force push.
@@ -60,9 +75,17 @@ impl Choices {
         part: &str,
         choice: Choice,
     ) -> Result<(), CliError> {
-        let Choices(mut choices) = Choices::load(store)?;
-        choices.entry(submission.to_owned()).or_default().insert(part.to_owned(), choice);
-        store.write_json(&store.path.join(FILE), &choices)
+        let mut choices = Choices::load(store)?;
+        choices.set(submission, part, choice);
+        choices.save(store)
+    }
+
+    pub(super) fn set(&mut self, submission: &str, part: &str, choice: Choice) {
+        self.0.entry(submission.to_owned()).or_default().insert(part.to_owned(), choice);
+    }
+
+    pub(crate) fn save(&self, store: &Store) -> Result<(), CliError> {
+        store.write_json(&store.path.join(FILE), &self.0)
     }
 
     /// Adds the choices of one grades folder to another, whose own choices take precedence.
@@ -86,7 +109,7 @@ impl Choices {
     pub fn version(&self, submission: &str, part: &str) -> Option<&ChosenVersion> {
         match self.get(submission, part)? {
             Choice::Version(version) => Some(version),
-            Choice::Dismissed(_) => None,
+            _ => None,
         }
     }
 
@@ -99,30 +122,62 @@ impl Choices {
     /// Returns the flags of a part that staff have dismissed.
     pub(crate) fn dismissed(&self, submission: &str, part: &str) -> &[Flag] {
         match self.get(submission, part) {
-            Some(Choice::Dismissed(flags)) => flags,
+            Some(Choice::Dismissed(flags) | Choice::Time { dismissed: flags, .. }) => flags,
             _ => &[],
         }
     }
 
+    /// Removes the flags that have been decided.
+    pub(crate) fn remove_decided(&self, member: &mut Member) {
+        let key = student_key(member);
+        for (part, mut flags) in std::mem::take(&mut member.flags) {
+            let id = member.submission_for(&part).unwrap_or(&key);
+            // What a flag offers does not identify it, and kit 0.6.0 did not store that.
+            for old in self.dismissed(id, &part).iter().chain(self.dismissed(&key, &part)) {
+                flags.retain(|flag| flag.message != old.message || flag.concern != old.concern);
+            }
+            if let Some(Choice::Time { submitted, .. }) = self.get(id, &part) {
+                flags.retain(|flag| {
+                    flag.concern != Concern::Lateness { other: Some(submitted.time) }
+                });
+            }
+            if self.version(id, &part).is_none() {
+                member.flags.insert(part, flags);
+            }
+        }
+    }
+
+    /// Gives attempts their chosen times. No attempt competes with a chosen version.
+    pub(super) fn apply_to_attempts(&self, id: &str, attempts: &mut Vec<Attempt>) {
+        let mut moved = Vec::new();
+        for Attempt { results, .. } in attempts.iter_mut() {
+            results.parts.retain(|part, result| match self.get(id, part) {
+                Some(Choice::Time { files, submitted, .. }) if *files == result.files => {
+                    let parts = [(part.clone(), result.clone())].into();
+                    moved.push(Attempt::new(submitted.clone(), Student { id: id.into(), parts }));
+                    false
+                }
+                choice => !matches!(choice, Some(Choice::Version(_))),
+            });
+        }
+        attempts.extend(moved);
+    }
+
     /// Gives the chosen versions their times, and removes the flags that have been decided.
     pub(super) fn apply(&self, member: &mut Member, student: &Student) {
+        self.remove_decided(member);
         for (part, result) in &student.parts {
             match member.submission_for(part).and_then(|id| self.get(id, part)) {
-                None => {}
-                Some(Choice::Dismissed(dismissed)) => {
-                    member
-                        .flags
-                        .entry(part.clone())
-                        .or_default()
-                        .retain(|flag| !dismissed.contains(flag));
-                }
-                Some(Choice::Version(version)) if version.files == result.files => {
-                    member.flags.remove(part);
-                    if let Some(timing) = member.timing.get(part).cloned() {
-                        member.set_timing(
-                            part,
-                            Timing { submitted: Some(version.submitted.clone()), ..timing },
-                        );
+                Some(
+                    Choice::Version(ChosenVersion { files, submitted, .. })
+                    | Choice::Time { files, submitted, .. },
+                ) if *files == result.files => {
+                    member.flags.entry(part.clone()).or_default().retain(|flag| {
+                        !matches!(flag.concern, Concern::Lateness { .. } | Concern::Time { .. })
+                    });
+                    if let Some(mut timing) = member.timing.get(part).cloned() {
+                        timing.submitted = Some(submitted.clone());
+                        member.set_timing(part, timing);
                     }
                 }
                 // For example after a merge of results from machines that did not know the choice.
@@ -132,8 +187,11 @@ impl Choices {
                         "Commit {commit:.8} was chosen, but other files were graded. Choose it \
                          again."
                     );
-                    member.flags.insert(part.clone(), vec![Flag::new(message, Concern::Version)]);
+                    let mut flag = Flag::new(message, Concern::Version);
+                    flag.commits.push(version.submitted.clone());
+                    member.flags.insert(part.clone(), vec![flag]);
                 }
+                _ => {}
             }
         }
     }

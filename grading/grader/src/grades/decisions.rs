@@ -57,6 +57,21 @@ pub struct Decision {
     pub reason: String,
 }
 
+impl Decision {
+    /// Creates a decision about the ungraded tests in these results, without a reason.
+    pub(crate) fn new(id: &str, part: &str, result: &PartResult, verdict: Verdict) -> Decision {
+        Decision {
+            submission: id.to_owned(),
+            part: Some(part.to_owned()),
+            files: result.files.clone(),
+            notes: result.notes.clone(),
+            tests: Some(result.ungraded_tests().cloned().collect()),
+            verdict,
+            reason: String::new(),
+        }
+    }
+}
+
 /// All decisions for a class, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct Decisions(Vec<Decision>);
@@ -158,17 +173,21 @@ impl Decisions {
         new: impl IntoIterator<Item = Decision>,
     ) -> Result<(), CliError> {
         let mut decisions = Decisions::load(store)?;
-        for mut decision in new {
-            // The tests that an earlier decision has covered no longer appear as ungraded.
-            let Decision { submission, part, files, notes, tests, .. } = &mut decision;
-            if let (Some(part), Some(tests)) = (part, tests)
-                && let Some(earlier) = decisions.latest_for(submission, part, files, notes)
-                && earlier.verdict == Verdict::Zero
-            {
-                tests.extend(earlier.tests.iter().flatten().cloned());
-            }
-            decisions.0.push(decision);
+        for decision in new {
+            decisions.push(decision);
         }
         store.write_json(&store.path.join(FILE), &decisions.0)
+    }
+
+    pub(super) fn push(&mut self, mut decision: Decision) {
+        // The tests that an earlier decision has covered no longer appear as ungraded.
+        let Decision { submission, part, files, notes, tests, .. } = &mut decision;
+        if let (Some(part), Some(tests)) = (part, tests)
+            && let Some(earlier) = self.latest_for(submission, part, files, notes)
+            && earlier.verdict == Verdict::Zero
+        {
+            tests.extend(earlier.tests.iter().flatten().cloned());
+        }
+        self.0.push(decision);
     }
 }

@@ -81,7 +81,7 @@ impl<'a> Deadlines<'a> {
             lines.len()
         );
         let commits = lines.into_iter().skip(MAX_LINES).take(MAX_LINES).collect();
-        Some(Flag { message, concern: Concern::Lines(part.to_owned()), commits })
+        Some(Flag { commits, ..Flag::new(message, Concern::Lines(part.to_owned())) })
     }
 
     /// Returns the last versions before each cutoff, oldest first.

@@ -10,12 +10,14 @@ use crate::grades::member::Timing;
 use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab_title};
 pub use crate::grades::row::Row;
 use crate::grades::store::Store;
+use crate::grades::term::Term;
 use crate::grades::{assignment, late_days};
 use crate::intake::{Concern, Submission, TimeSource};
 use crate::people::{Adjustment, Lateness, MatchedClass, Rubric, format_time};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// The file that stores the parsed rubric from the last run.
 pub(crate) const RUBRIC_FILE: &str = "rubric.json";
@@ -33,6 +35,8 @@ pub struct Gradebook {
     pub caveats: Vec<String>,
     /// The grades folder, for the commands that messages recommend.
     pub folder: PathBuf,
+    /// The records behind these grades. With them, questions have the points of their answers.
+    pub term: Option<Arc<Term>>,
 }
 
 impl Gradebook {
@@ -143,7 +147,7 @@ impl Row {
             self.student.parts.values().flat_map(|part| part.notes.clone()).collect();
         remarks.sort();
         remarks.dedup();
-        if self.member.submission.is_none() {
+        if self.member.has_nothing() {
             remarks.push("Nothing was submitted.".to_owned());
         }
         remarks.extend(self.student.score_messages(&BTreeSet::new()));
@@ -154,6 +158,7 @@ impl Row {
     /// Returns one-sentence notes about deadlines, adjustments, and why the grade may change.
     pub(crate) fn policy_remarks(&self) -> Vec<String> {
         let mut remarks = self.version_remarks();
+        remarks.extend(self.awaited_remark());
         remarks.extend(self.backdating_remarks());
         remarks.extend(self.member.standing.excuse());
         remarks.extend(self.lateness());
@@ -163,6 +168,20 @@ impl Row {
         }
         remarks.extend(self.caveats.clone());
         remarks
+    }
+
+    /// Tells the student that some of their work may not have reached the grader.
+    pub(crate) fn awaited_remark(&self) -> Option<String> {
+        let parts = self.member.awaited_parts().join(", ");
+        let remark =
+            format!("Work for {parts} may not have reached the grader. Staff will check this.");
+        (!parts.is_empty()).then_some(remark)
+    }
+
+    /// Returns whether a lab or part has no points, possibly because work is missing.
+    pub(crate) fn is_doubtful_zero(&self, lab_or_part: &str) -> bool {
+        self.member.awaited_parts().iter().any(|part| part.starts_with(lab_or_part))
+            && self.points(lab_or_part).points <= 0.0
     }
 
     /// Returns a note for each part in which work other than the newest counts.

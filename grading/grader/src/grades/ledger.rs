@@ -44,6 +44,11 @@ impl Ledger {
         self.0.get(&member.id).cloned().unwrap_or_default()
     }
 
+    /// Returns a ledger with only this student.
+    pub(super) fn only(&self, member: &Member) -> Ledger {
+        Ledger([(member.id.clone(), self.entries(member))].into())
+    }
+
     /// Returns the part and the results of every entry.
     pub(super) fn into_results(self) -> impl Iterator<Item = (String, PartResult)> {
         self.0.into_values().flatten().map(|(part, entry)| (part, entry.result))

@@ -5,14 +5,12 @@
 //! see another class list. A `Member` accumulates what those runs found for one student, so that
 //! grading one lab does not lose the submissions and times of another.
 
-use crate::grades::store::Store;
 use crate::intake::{Concern, Flag, Platform, Submission, SubmissionTime};
 use crate::people::{
     MatchedClass, MatchedStudent, Person, Rubric, Standing, days_late, format_time,
 };
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
-use labs::error::CliError;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -176,13 +174,45 @@ impl Member {
         }
     }
 
+    /// Replaces a part's flags about missing work with those of a run, and records how to repeat it.
+    pub(crate) fn record_run(&mut self, part: &str, matches: &MatchedClass) {
+        let flags = self.flags.entry(part.to_owned()).or_default();
+        flags.retain(|flag| !flag.is_about_missing_work());
+        flags.extend(matches.flags.get(&self.id).into_iter().flatten().cloned());
+        for flag in flags.iter_mut().filter(|flag| flag.run.is_none()) {
+            flag.run.clone_from(&matches.command);
+        }
+        self.flags.retain(|_, flags| !flags.is_empty());
+    }
+
+    /// Returns the parts for which the student may have work that the grader has not seen.
+    pub(crate) fn awaited_parts(&self) -> Vec<&str> {
+        let parts =
+            self.flags.iter().filter(|(_, flags)| flags.iter().any(Flag::is_about_missing_work));
+        parts.map(|(part, _)| part.as_str()).collect()
+    }
+
+    /// Returns whether the student is known to have submitted nothing.
+    pub(crate) fn has_nothing(&self) -> bool {
+        self.submission.is_none() && self.awaited_parts().is_empty()
+    }
+
+    /// Says in a table's cell why a student's work is absent, if it is.
+    pub(crate) fn absence(&self) -> Option<&'static str> {
+        if !self.awaited_parts().is_empty() {
+            return Some("needs a decision: work may be missing");
+        }
+        self.has_nothing().then_some("no submission")
+    }
+
     /// Sets the submission that counts for a part.
     pub(crate) fn assign(&mut self, part: &str, submission: Option<&String>) {
         self.earlier.remove(part);
         self.unsubmitted.remove(part);
         let Some(id) = submission else {
             self.unsubmitted.insert(part.to_owned());
-            self.flags.remove(part);
+            self.flags.entry(part.to_owned()).or_default().retain(Flag::is_about_missing_work);
+            self.flags.retain(|_, flags| !flags.is_empty());
             self.forget_timing(part);
             return;
         };
@@ -254,18 +284,6 @@ impl Member {
         self.earlier.get(part).or(self.submission.as_ref())
     }
 
-    /// Returns the submission that the last run matched to this student for a part. It can differ
-    /// from [`Member::submission_for`] if the ledger's earlier work counts instead.
-    pub(crate) fn usual_submission(
-        &self,
-        store: &Store,
-        part: &str,
-    ) -> Result<Option<String>, CliError> {
-        let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-        let stored = members.iter().find(|other| other.id == self.id && other.submission.is_some());
-        Ok(stored.unwrap_or(self).submission_for(part).cloned())
-    }
-
     /// Returns the student's ID and, if known, name, for messages to instructors.
     pub fn display_name(&self) -> String {
         self.person().display_name()
@@ -292,8 +310,8 @@ fn flags_for(
 ) -> Vec<Flag> {
     let has_commit_time =
         submission.submitted().is_some_and(|submitted| submitted.source.is_repository());
-    // A doubt about a commit's date matters only if that date decides how late the part is.
-    let due = if has_commit_time { timing.map(|timing| timing.due) } else { None };
+    let due = timing.map(|timing| timing.due);
+    let time = submission.submitted_at;
     let days = |time: Option<Timestamp>| match (due, time) {
         (Some(due), Some(time)) => days_late(&rubric.time_zone(), due, time),
         _ => 0,
@@ -304,8 +322,23 @@ fn flags_for(
     for flag in &submission.flags {
         match &flag.concern {
             Concern::Version => flags.push(flag.clone()),
+            Concern::Untimed if days(time) > 0 || submission.marked_late => {
+                flags.push(flag.clone())
+            }
+            Concern::Lateness { other } => {
+                let is_in_doubt = match other {
+                    Some(_) => days(*other) != days(time),
+                    None => {
+                        timing.is_some_and(|timing| time.is_none_or(|time| time <= timing.deadline))
+                    }
+                };
+                flags.extend(is_in_doubt.then(|| flag.clone()));
+            }
             Concern::Solution(solved) if solved == part => flags.push(flag.clone()),
-            Concern::Time { claimed, recorded } if days(*claimed) < days(Some(*recorded)) => {
+            // A commit's date matters only if it decides how late the part is.
+            Concern::Time { claimed, recorded }
+                if has_commit_time && days(*claimed) < days(Some(*recorded)) =>
+            {
                 about_times.push((days(*claimed), flag));
             }
             _ => {}

@@ -10,6 +10,7 @@
 //!    [`ledger`]).
 //! 4. Whatever is in doubt is left to staff ([`questions`]).
 
+mod actions;
 mod assignment;
 pub mod attempts;
 pub mod backdated;

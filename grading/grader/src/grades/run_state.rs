@@ -252,6 +252,15 @@ impl RunState {
         state.save(store)
     }
 
+    /// Returns the plans for only these submissions.
+    pub(super) fn only(&self, ids: &BTreeSet<&String>) -> RunState {
+        let mut parts = self.parts.clone();
+        for planned in parts.values_mut() {
+            planned.submissions.retain(|id, _| ids.contains(id));
+        }
+        RunState { parts, ..RunState::default() }
+    }
+
     /// Returns the conditions of a part's last run.
     pub(crate) fn conditions(&self, part: &str) -> Option<&GradingConditions> {
         Some(&self.parts.get(part)?.conditions)

@@ -2,6 +2,7 @@
 //!
 //! Invariant: [`Term::grades`] is a pure function. It reads no file and no clock, and runs no test.
 
+use crate::grades::actions::Action;
 use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
@@ -14,7 +15,7 @@ use crate::grades::row::Row;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::{backdated, keep, selection};
-use crate::intake::Flag;
+use crate::intake::{Concern, Flag};
 use crate::people::{Adjustment, Adjustments, Index, Person, Rubric};
 use labs::error::CliError;
 use labs::student_files::StudentFiles;
@@ -75,7 +76,7 @@ impl Gradebook {
 }
 
 impl Term {
-    fn load(store: &Store) -> Result<Term, CliError> {
+    pub(crate) fn load(store: &Store) -> Result<Term, CliError> {
         let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
         rubric.hidden = &rubric.hidden - &store.published_tests()?;
         let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?.entries;
@@ -123,6 +124,43 @@ impl Term {
             Gradebook { rows, rubric: self.rubric, unmatched_adjustments, ..Gradebook::default() };
         self.state.add_caveats(&mut gradebook);
         gradebook
+    }
+
+    /// Returns what the runs have recorded about the student of a row.
+    pub(super) fn stored_member<'a>(&'a self, row: &'a Row) -> &'a Member {
+        // A student can have the same ID as a submission that counts for nobody.
+        let namesakes = self.members.iter().filter(|member| member.id == row.member.id);
+        let closest = namesakes.min_by_key(|member| member.submission != row.member.submission);
+        closest.unwrap_or(&row.member)
+    }
+
+    /// Returns a student's grade after an action in these parts, if that needs no tests to run.
+    pub(super) fn preview(&self, row: &Row, parts: &[&str], action: &Action) -> Option<Row> {
+        // Copy only this student's results, because a whole class may need decisions.
+        let member = self.stored_member(row);
+        let ids = member.submissions().chain(row.member.submissions()).collect();
+        let mut term = Term {
+            rubric: self.rubric.clone(),
+            members: vec![member.clone()],
+            ledger: self.ledger.only(member),
+            releases: self.releases.clone(),
+            state: self.state.only(&ids),
+            decisions: self.decisions.clone(),
+            choices: self.choices.clone(),
+            ..Term::default()
+        };
+        for id in ids {
+            let Some(newest) = self.versions.newest.get(id) else { continue };
+            term.versions.newest.insert(id.clone(), newest.clone());
+            term.versions.attempts.insert(id.clone(), self.versions.attempts_of(id).to_vec());
+        }
+
+        for part in parts {
+            term.apply(row, part, action)?;
+        }
+        term.score_versions();
+        let with_copies = term.withhold_matches();
+        Some(term.grade(member, row.adjustments.clone(), with_copies.as_ref()))
     }
 
     /// Calculates one student's grade.
@@ -182,11 +220,24 @@ impl Term {
     }
 
     /// Adds the flags of the earlier versions that lack points. A wrong guess about their files
-    /// matters even if another version counts.
+    /// matters even if another version counts. Also adds those about lines of work that were
+    /// left out.
     fn flag_earlier_guesses(&self, row: &mut Row, versions: &Versions) {
         for (part, newest) in &row.student.parts {
             let Some(id) = row.member.submission_for(part).cloned() else { continue };
             for Attempt { submitted, results, flags, .. } in versions.attempts_of(&id) {
+                for flag in flags.iter().filter(|flag| flag.concern == Concern::Lines(part.clone()))
+                {
+                    let open = row.member.flags.entry(part.clone()).or_default();
+                    let mut known = open.iter().chain(self.choices.dismissed(&id, part));
+                    if self.choices.version(&id, part).is_none()
+                        && !known
+                            .any(|old| old.concern == flag.concern && old.commits == flag.commits)
+                    {
+                        open.push(flag.clone());
+                    }
+                }
+
                 let score = results.points(part);
                 let is_other = results.parts.get(part).is_some_and(|old| old.files != newest.files);
                 if !is_other || score.points >= score.max {
@@ -197,7 +248,7 @@ impl Term {
                     Some(commit) => format!("Commit {commit:.8}"),
                     None => "An earlier version".to_owned(),
                 };
-                for flag in flags {
+                for flag in flags.iter().filter(|flag| !matches!(flag.concern, Concern::Lines(_))) {
                     // Ask once about a guess that several versions share.
                     let open = row.member.flags.entry(part.clone()).or_default();
                     let mut known = open.iter().chain(self.choices.dismissed(&id, part));
@@ -212,9 +263,8 @@ impl Term {
 
     /// Applies staff's decisions and the rubric to every version.
     fn score_versions(&mut self) {
-        for Attempt { results, .. } in self.versions.attempts.values_mut().flatten() {
-            // Where staff have chosen a version, no other attempt competes with it.
-            results.parts.retain(|part, _| self.choices.version(&results.id, part).is_none());
+        for (id, attempts) in &mut self.versions.attempts {
+            self.choices.apply_to_attempts(id, attempts);
         }
         for version in self.versions.all_mut() {
             self.decisions.apply(version);

@@ -7,7 +7,7 @@
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::maxima::Maxima;
 use crate::grades::member::{Member, Timing};
-use crate::grades::questions::{Question, command};
+use crate::grades::questions::{Answer, Question, command};
 use crate::grades::record::{Points, format_points, lab};
 use crate::grades::run_state::{PENDING_REASON, RunState};
 use crate::intake::{Concern, TimeSource};
@@ -64,9 +64,12 @@ impl Gradebook {
         let mut notes = Vec::new();
         for row in &self.rows {
             let name = single_line(&row.member.display_name());
-            for Question { message, commands } in self.flag_questions(row) {
-                let commands = commands.join("` or `");
-                notes.push(format!("{name} needs a decision on {message} Run `{commands}`."));
+            for Question { message, answers } in self.flag_questions(row, None) {
+                let mut note = format!("{name} needs a decision on {message}");
+                for Answer { label, command, .. } in answers {
+                    note += &format!(" {label}: `{command}`.");
+                }
+                notes.push(note);
             }
         }
         notes.extend(self.settle_all_note());
@@ -215,7 +218,13 @@ impl Row {
             // A flag matters if the part is late. Otherwise, a flag about the newest code being the
             // solution matters only if that code counts, and any other only if points are missing.
             flags.retain(|flag| match flag.concern {
+                Concern::Untimed if !is_earlier_work => late.contains_key(part),
                 Concern::Solution(_) => late.contains_key(part) || !is_earlier_work,
+                // The other time can also take points away, or let the newest work count.
+                Concern::Lateness { .. } => {
+                    points.points + points.ungraded > 0.0 || is_earlier_work
+                }
+                _ if flag.is_about_missing_work() && !self.student.parts.contains_key(part) => true,
                 _ => late.contains_key(part) || points.points < points.max,
             });
             !flags.is_empty()

@@ -3,7 +3,7 @@
 //!
 //! A flag never changes points. Staff decide, with `cargo grade choose`.
 
-use super::submission::SubmissionTime;
+use super::submission::{SubmissionTime, TimeSource};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
@@ -21,6 +21,12 @@ pub struct Flag {
     /// The commits that staff may choose instead, each with the time that would count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commits: Vec<SubmissionTime>,
+    /// The commit that was graded as the newest version, if it may be among those.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_commit: Option<String>,
+    /// The command of the run that raised the flag, without `--out`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<String>,
 }
 
 /// What a flag casts doubt on.
@@ -50,6 +56,11 @@ pub enum Concern {
     Backdated(String),
     /// An upload without a student may be this student's.
     Owner,
+    /// The student's repository could not be cloned or updated.
+    Clone {
+        /// The command that failed.
+        command: String,
+    },
     /// Two sources contradict each other about the time.
     Lateness {
         /// The time that does not count; `None` if it is only known to be after the deadline.
@@ -64,7 +75,17 @@ pub enum Concern {
 impl Flag {
     /// Creates a flag that offers no commits.
     pub fn new(message: String, concern: Concern) -> Flag {
-        Flag { message, concern, commits: Vec::new() }
+        Flag { message, concern, commits: Vec::new(), newest_commit: None, run: None }
+    }
+
+    /// Whether the student may have work that the grader has not seen.
+    pub(crate) fn is_about_missing_work(&self) -> bool {
+        matches!(self.concern, Concern::Owner | Concern::Clone { .. })
+    }
+
+    pub(super) fn offering(mut self, commit: &str, time: Timestamp, source: TimeSource) -> Flag {
+        self.commits.push(SubmissionTime { time, source, commit: Some(commit.to_owned()) });
+        self
     }
 
     /// Whether earlier commits may exist that cannot be read.

@@ -7,7 +7,7 @@ use super::git::RepositoryError;
 use super::lfs;
 use super::names::display_name;
 use super::repository::{Change, Repository};
-use super::submission::Submission;
+use super::submission::{Submission, TimeSource};
 use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,7 +69,9 @@ pub(super) fn in_history(
             format_time(*committed),
             format_time(*authored)
         );
-        flags.push(Flag::time(message, Some(*authored), *committed));
+        let mut flag = Flag::time(message, Some(*authored), *committed);
+        flag.newest_commit = Some(repository.commit.clone());
+        flags.push(flag.offering(commit, *authored, TimeSource::List));
     }
 
     flags.extend(on_other_branches(repository, &pathspecs, &changes));
@@ -177,6 +179,8 @@ fn on_branch(branch: &str, unmerged: &[Change], graded: &[Change]) -> Vec<Flag> 
     // A root commit is only a starter that the student has fetched.
     for change in unmerged.iter().filter(|change| !change.is_root) {
         let work = format!("commit {:.8} of {}", change.commit, format_time(change.committed));
+        let offer =
+            |flag: Flag| flag.offering(&change.commit, change.committed, TimeSource::Commit);
 
         // A later graded commit to the same files may be this work, squashed.
         let later = graded.iter().filter(|other| {
@@ -188,11 +192,11 @@ fn on_branch(branch: &str, unmerged: &[Change], graded: &[Change]) -> Vec<Flag> 
             let message = format!(
                 "The branch {branch} has earlier work, which may have been squashed later: {work}."
             );
-            flags.push(Flag::time(message, Some(change.committed), recorded));
+            flags.push(offer(Flag::time(message, Some(change.committed), recorded)));
         } else if !flags.iter().any(|flag| flag.concern == Concern::Version) {
-            flags.push(Flag::version(format!(
-                "The branch {branch} has newer work that was not graded: {work}."
-            )));
+            let message =
+                format!("The branch {branch} has newer work that was not graded: {work}.");
+            flags.push(offer(Flag::version(message)));
         }
     }
     flags

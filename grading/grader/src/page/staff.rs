@@ -5,6 +5,7 @@ use super::{caveats, page_with_script};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::late_days;
 use crate::grades::maxima::Maxima;
+use crate::grades::questions::{Answer, Question};
 use crate::grades::record::{Points, format_points, lab};
 use crate::grades::run_notes::RunNotes;
 use crate::html::Html;
@@ -12,7 +13,7 @@ use crate::people::format_time;
 use crate::say::{FULL_LIST, MAX_NAMES};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A column between the students' names and the decisions.
+/// A column between the students' names and the notes.
 struct Column {
     title: String,
     /// The maximum points, if the column has points.
@@ -39,6 +40,8 @@ impl Column {
             let points = row.points(name);
             if maxima.is_excused(row, name) {
                 "excused".to_owned()
+            } else if row.is_doubtful_zero(name) {
+                "?".to_owned()
             } else if points == Points::default() {
                 String::new()
             } else {
@@ -75,20 +78,31 @@ pub fn staff(
     let maxima = gradebook.maxima();
     let columns = columns(gradebook, &maxima);
 
-    // List the students who need a decision first.
-    let (undecided, others): (Vec<usize>, Vec<usize>) =
-        (0..rows.len()).partition(|index| !gradebook.questions(&rows[*index]).is_empty());
-
+    let mut undecided = Vec::new();
     let mut lines = Html::default();
-    for &index in undecided.iter().chain(&others) {
-        let member = &rows[index].member;
+    for (index, row) in rows.iter().enumerate() {
+        let mut notes = Html::default();
+        let questions = gradebook.questions(row);
+        if !questions.is_empty() {
+            undecided.push(html!(
+                "<h3 id=\"decision-{}\"><a href=\"{}\">{}</a></h3>\n{}",
+                index,
+                &links[index],
+                row.member.display_name(),
+                questions.iter().map(question).collect::<Html>()
+            ));
+            notes = html!("<a href=\"#decision-{}\">Needs a decision</a>", index);
+        }
+        notes += notes_cell(row, gradebook, &maxima);
+
+        let member = &row.member;
         lines += html!(
             "<tr><td><a href=\"{}\">{}</a> <span class=\"soft\">{}</span></td>{}<td>{}</td></tr>\n",
             &links[index],
             member.name_or_id(),
             if member.name_or_id() == member.id { "" } else { &member.id },
             columns.iter().map(|column| column.cell(index)).collect::<Html>(),
-            decisions(&rows[index], gradebook, &maxima)
+            notes
         );
     }
 
@@ -96,16 +110,18 @@ pub fn staff(
     let title =
         course.map_or("Grades for staff".to_owned(), |name| format!("{name}: grades for staff"));
     let body = html!(
-        "<h1>{}</h1>\n{}<p><b>Decisions needed: {} of {} students.</b></p>\n{}{}\
+        "<h1>{}</h1>\n{}<p><b>Decisions needed: {} of {} students.</b></p>\n{}\
+         <h2>Notes and points</h2>\n{}{}\
          <p class=\"soft\">Do not share this page. Points include hidden and secret tests, late \
          penalties and adjustments; ? marks ungraded tests. Click a name to read every failure, or \
          a title to sort.</p>\n<table class=\"staff\">\n<thead><tr>\
-         <th><button>student</button></th>{}<th><button>decisions and notes</button></th></tr>\
+         <th><button>student</button></th>{}<th><button>notes</button></th></tr>\
          </thead>\n<tbody>\n{}</tbody>\n</table>\n{}",
         &title,
         caveats(&gradebook.caveats),
         undecided.len(),
         rows.len(),
+        decisions(undecided, gradebook),
         note_list(&[&class_notes(gradebook)[..], equal_parts].concat()),
         run_notes(runs, rows),
         columns.iter().map(Column::heading).collect::<Html>(),
@@ -116,8 +132,7 @@ pub fn staff(
 }
 
 fn class_notes(gradebook: &Gradebook) -> Vec<String> {
-    let mut notes = Vec::from_iter(gradebook.settle_all_note());
-    notes.extend(gradebook.result_notes());
+    let mut notes = gradebook.result_notes();
     notes.extend(gradebook.adjustment_notes());
     notes
 }
@@ -231,17 +246,31 @@ fn compilers(rows: &[Row]) -> Html {
     html!("<p class=\"soft\">Built with {}.</p>\n", Vec::from_iter(versions).join(", "))
 }
 
-/// Returns a student's questions with their commands, and then the notes.
-fn decisions(row: &Row, gradebook: &Gradebook, maxima: &Maxima) -> Html {
-    let mut cell = Html::default();
-    for question in gradebook.questions(row) {
-        let commands = question.commands.iter().map(|command| html!("<code>{}</code>", command));
-        cell += html!(
-            "<div class=\"question\">{}{}</div>",
-            &question.message,
-            commands.collect::<Html>()
-        );
+/// Returns the section with these students' questions, if there are any.
+fn decisions(students: Vec<Html>, gradebook: &Gradebook) -> Html {
+    if students.is_empty() {
+        return Html::default();
     }
+    html!(
+        "<h2>Decisions</h2>\n<p class=\"soft\">Run one option's command in the folder from which \
+         you graded, and reload this page. If a part has several questions, make your corrections \
+         first: <code>choose</code> can close them all. {}</p>\n{}",
+        gradebook.settle_all_note().unwrap_or_default(),
+        Html::from_iter(students)
+    )
+}
+
+fn question(question: &Question) -> Html {
+    let mut items = Html::default();
+    for Answer { label, command, outcome } in &question.answers {
+        let outcome = outcome.as_deref().unwrap_or("the points are known after grading");
+        items += html!("<li><b>{}</b> → {}<code>{}</code></li>\n", label, outcome, command);
+    }
+    html!("<div class=\"question\">{}<ul>\n{}</ul></div>\n", &question.message, items)
+}
+
+fn notes_cell(row: &Row, gradebook: &Gradebook, maxima: &Maxima) -> Html {
+    let mut cell = Html::default();
     for note in notes(row, gradebook, maxima) {
         cell += html!("<div class=\"soft\">{}</div>", note);
     }
@@ -275,7 +304,7 @@ fn notes(row: &Row, gradebook: &Gradebook, maxima: &Maxima) -> Vec<String> {
         notes.push(format!("{part}: first seen after the solution was released."));
     }
 
-    if member.submission.is_none() {
+    if member.has_nothing() {
         notes.push("Nothing was submitted.".to_owned());
     }
     if member.late.values().any(Option::is_none) {

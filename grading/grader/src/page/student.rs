@@ -31,13 +31,17 @@ fn body(row: &Row, has_hidden_tests: bool) -> Html {
     let mut body = html!("{}<h1>{}</h1>\n", course.unwrap_or_default(), name);
     body += deadlines(row);
     body += html!("<p>{}</p>\n", lab_points(row));
+    let caps =
+        row.student.parts.iter().filter_map(|(name, part)| part.scored(name).ceiling_message());
+    let reasons = Vec::from_iter(caps.chain(row.awaited_remark()));
+    body += caveats(&reasons);
     body += caveats(&row.caveats);
 
     let shared = shared_problems(&row.student);
     body += problems(&row.student, &shared, &row.rubric.secret);
 
     let mut notes = row.remarks();
-    notes.retain(|note| !row.caveats.contains(note));
+    notes.retain(|note| !row.caveats.contains(note) && !reasons.contains(note));
     if has_hidden_tests {
         notes.push(
             "Some tests are hidden. This page shows neither their results nor their points."
@@ -51,6 +55,9 @@ fn body(row: &Row, has_hidden_tests: bool) -> Html {
 
     for (name, part) in &row.student.parts {
         body += html!("<h2>{}: {}</h2>\n", name, row.points(name).format_long());
+        if let Some(cap) = part.scored(name).ceiling_message() {
+            body += html!("<p>{}</p>\n", cap);
+        }
         body += results(part, &shared, &row.rubric.secret);
     }
     body

@@ -30,6 +30,8 @@ pub struct MatchedClass {
     pub details: Vec<String>,
     /// What staff must decide in every part of this run, by the student's ID.
     pub flags: BTreeMap<String, Vec<Flag>>,
+    /// The command that repeats this run, without `--out`.
+    pub command: Option<String>,
 }
 
 /// A student and their submission.

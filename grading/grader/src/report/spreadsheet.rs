@@ -8,7 +8,7 @@
 
 use crate::grades::gradebook::{Gradebook, Member, Row};
 use crate::grades::maxima::Maxima;
-use crate::grades::record::{Points, format_points, labs};
+use crate::grades::record::{format_points, labs};
 use crate::text::{escape_formula, would_be_converted};
 use labs::error::CliError;
 use std::collections::BTreeSet;
@@ -119,7 +119,7 @@ impl<'a> Layout<'a> {
         let mut cells = self.personal_cells(&row.member);
         cells.extend(self.labs.iter().map(|lab| self.grade_cell(row, lab)));
         let total = row.total();
-        cells.push(self.points_cell(total));
+        cells.push(self.total_cell(row));
         cells.push(self.number(total.ungraded));
 
         if self.has_late_days {
@@ -143,7 +143,7 @@ impl<'a> Layout<'a> {
         let total = row.total();
         cells.extend([
             self.number(others.map(|adjustment| adjustment.points).sum()),
-            self.points_cell(total),
+            self.total_cell(row),
             self.number(self.maxima.total(row).max),
             self.number(total.ungraded),
             note(row),
@@ -155,12 +155,18 @@ impl<'a> Layout<'a> {
         if self.maxima.is_excused(row, lab_or_part) {
             return "excused".to_owned();
         }
-        self.points_cell(row.points(lab_or_part))
+        self.points_cell(row, lab_or_part)
+    }
+
+    fn total_cell(&self, row: &Row) -> String {
+        self.points_cell(row, "")
     }
 
     /// The cell stays empty until there is a result. A zero would be misleading.
-    fn points_cell(&self, points: Points) -> String {
-        if points.is_ungraded() { String::new() } else { self.number(points.points) }
+    fn points_cell(&self, row: &Row, lab_or_part: &str) -> String {
+        let points = row.points(lab_or_part);
+        let is_unknown = points.is_ungraded() || row.is_doubtful_zero(lab_or_part);
+        if is_unknown { String::new() } else { self.number(points.points) }
     }
 
     fn number(&self, points: f64) -> String {
@@ -173,7 +179,7 @@ impl<'a> Layout<'a> {
 fn note(row: &Row) -> String {
     let mut remarks = row.caveats.clone();
     remarks.extend(row.member.standing.excuse());
-    if row.member.submission.is_none() {
+    if row.member.has_nothing() {
         remarks.push("no submission".to_owned());
     }
     remarks.extend(row.student.score_messages(&BTreeSet::new()));

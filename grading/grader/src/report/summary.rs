@@ -9,6 +9,7 @@ use crate::grades::questions::command;
 use crate::grades::record::{FORMAT_VERSION, PartResult, Points, Student, TestResult, lab, labs};
 use crate::grades::run_notes::RunNotes;
 use crate::grades::store::Store;
+use crate::grades::term::Term;
 use crate::page;
 use crate::people::Adjustment;
 use crate::report::spreadsheet;
@@ -90,8 +91,11 @@ pub fn write(store: &Store) -> Result<Gradebook, CliError> {
             .with_context(|| format!("cannot create {}", folder.display()))?;
     }
 
-    let gradebook = Gradebook::load(store)?;
+    let mut gradebook = Gradebook::load(store)?;
     Ledger::record(store, &gradebook.rows)?;
+    if gradebook.rows.iter().any(|row| !gradebook.questions(row).is_empty()) {
+        gradebook.term = Some(Term::load(store)?.into());
+    }
 
     let grades = Grades {
         format: FORMAT_VERSION,
@@ -249,13 +253,15 @@ pub fn table(gradebook: &Gradebook) -> String {
         for lab in &labs {
             if maxima.is_excused(row, lab) {
                 cells.push("excused".to_owned());
+            } else if row.is_doubtful_zero(lab) {
+                cells.push("?".to_owned());
             } else {
                 cells.push(row.points(lab).format_short());
             }
         }
-        cells.push(match &row.member.submission {
-            None => "no submission".to_owned(),
-            Some(_) => row.student.first_problem().map(describe_problem).unwrap_or_default(),
+        cells.push(match row.member.absence() {
+            Some(absence) => absence.to_owned(),
+            None => row.student.first_problem().map(describe_problem).unwrap_or_default(),
         });
         rows.push(cells);
     }

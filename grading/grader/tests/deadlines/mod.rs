@@ -1,5 +1,6 @@
 //! Tests of the late policy: when work was due, when it was handed in, and which version counts.
 
+mod answers;
 mod due;
 mod model;
 mod policies;

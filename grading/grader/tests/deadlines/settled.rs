@@ -239,8 +239,10 @@ fn a_new_team_raises_points_at_once_and_lowers_them_only_if_staff_agree() {
     // The row comes first, and its commands work as printed.
     let page = read_text(&term.folder, "staff.html");
     assert!(page.find("reports/pia.html") < page.find("reports/lena.html"), "{page}");
-    let commands = &gradebook.questions(&gradebook.rows[2])[0].commands;
-    for (command, expected) in commands.iter().zip([8.0, 4.0]) {
+    let answers = &gradebook.questions(&gradebook.rows[2])[0].answers;
+    for (answer, expected) in answers.iter().zip([8.0, 4.0]) {
+        let command = &answer.command;
+        assert_eq!(answer.outcome, Some(format!("lab2a: {expected}, total: {}", expected + 6.0)));
         assert!(page.contains(command), "{command}");
         let (code, output) = run_grade(&term.folder, &Vec::from_iter(command.split(' ').skip(2)));
         assert_eq!(code, Some(0), "{output}");

@@ -145,6 +145,7 @@ fn the_dry_run_asks_only_what_is_undecided() {
             &rubric(""),
             &[part.to_owned()],
             &choices,
+            &store,
         );
         assert_note(&notes, "Newer branch.");
         assert_eq!(notes.concat().contains("Shallow clone."), is_asked, "{notes:?}");

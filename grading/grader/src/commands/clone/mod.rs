@@ -1,7 +1,10 @@
 //! `cargo grade clone`: clones or updates the repositories in the class list.
 
+mod failures;
 mod git;
 mod repository;
+
+pub use failures::flag_failures;
 
 use crate::cli::CloneArguments;
 use crate::commands::class::{CLASS_LIST, RUBRIC};
@@ -37,6 +40,14 @@ pub fn main(arguments: &CloneArguments) -> Result<ExitCode, CliError> {
     let mut repositories = plan(&people, arguments, &mut failures);
     use_existing_clones(&mut repositories, &arguments.class);
     let done = sync_all(&repositories, arguments.jobs.get(), &mut failures);
+    failures::record(arguments, &people, |person| {
+        // Any repository of a team may have its work.
+        let team = people.iter().filter(|other| is_same_team(person, other));
+        let urls = Vec::from_iter(team.map(|member| absolute_url(&member.repository)));
+        let mut own =
+            repositories.iter().filter(|known| urls.iter().any(|url| is_same_url(url, &known.url)));
+        failures.get(&person.id).or_else(|| own.find_map(|known| failures.get(&known.name())))
+    })?;
 
     let total = done + failures.len();
     say!("{done} of {total} repositories in {} are up to date.", arguments.class.display());

@@ -70,6 +70,9 @@ fn points_cell(row: &Row, lab: &str) -> String {
     if row.member.standing.is_excused(lab) {
         return "excused".to_owned();
     }
+    if row.is_doubtful_zero(lab) {
+        return "?".to_owned();
+    }
     let points = row.points(lab);
     format!("{} of {}", points.format_short(), format_points(points.max))
 }
@@ -77,8 +80,8 @@ fn points_cell(row: &Row, lab: &str) -> String {
 /// Describes the first test that did not pass, in one line.
 fn problem_cell(row: &Row) -> String {
     const MAX_REASON_CHARS: usize = 200;
-    if row.member.submission.is_none() {
-        return "no submission".to_owned();
+    if let Some(absence) = row.member.absence() {
+        return absence.to_owned();
     }
     let Some(result) = row.student.first_problem() else { return String::new() };
 

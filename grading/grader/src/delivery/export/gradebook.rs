@@ -106,6 +106,7 @@ fn fill_column(
     let mut too_high = Vec::new();
     let mut ungraded = Vec::new();
     let mut not_submitted = Vec::new();
+    let mut awaited = Vec::new();
     let mut excused = Vec::new();
     let mut entered_count = 0;
 
@@ -118,6 +119,8 @@ fn fill_column(
         let has_nothing = points == Points::default();
         if is_locked(&old) || row.member.standing.has_lower_maximum(scope(part)) {
             excused.push(name);
+        } else if row.member.awaited_parts().iter().any(|name| name.starts_with(scope(part))) {
+            awaited.push(name);
         } else if has_nothing && !missing_is_zero {
             not_submitted.push(name);
         } else if points.ungraded > 0.0 {
@@ -147,6 +150,7 @@ fn fill_column(
     for (reason, names) in [
         ("Moodle rejects the whole file if a grade is above 100", too_high),
         ("Not fully graded", ungraded),
+        ("Work may be missing, see staff.html", awaited),
         ("No submission", not_submitted),
         ("Excused or not assigned", excused),
     ] {

@@ -72,6 +72,13 @@ fn export_submission(
         note!("{warning}");
     }
 
+    if let Some(part) = row.member.flags.keys().find(|part| row.is_doubtful_zero(part)) {
+        return Err(CliError::usage(format!(
+            "cannot export {}: work for {part} may be missing. Make the decision in staff.html first",
+            row.member.display_name()
+        )));
+    }
+
     // Only PrairieLearn can be told that there is nothing to grade.
     if row.student.parts.is_empty() && row.adjustments.is_empty() && format != Format::Prairielearn
     {
