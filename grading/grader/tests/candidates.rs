@@ -5,12 +5,13 @@ use crate::repository::try_git;
 use crate::support::{listed_test, run_grade, write_grades};
 use grader::commands::dry_run;
 use grader::grades::backdated;
-use grader::grades::candidates::{Candidates, Source};
+use grader::grades::candidates::Candidates;
 use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::Student;
 use grader::grades::released::Releases;
 use grader::grades::run_state::RunState;
 use grader::grades::store::Store;
+use grader::grades::versions::{Version, Versions};
 use grader::intake::{self, Fetches, Submission, TimeSource};
 use grader::people::{self, Rubric};
 use labs::files::Files;
@@ -115,11 +116,14 @@ impl Course {
         let members: &Vec<Member> = &store.read_json("people.json")?.unwrap_or_default();
         let newest = self.results(&extracted.files);
         let is_solution = &is_solution;
-        Candidates { store, rubric, members, student_files, released: parts, is_solution }
-            .update_attempts(&submission, &newest, &|source, _, _| match source {
-                Source::Stored(result) => Ok(self.results(&store.load_files(&result.files)?)),
-                Source::Read(extracted) => Ok(self.results(&extracted.files)),
-            })?;
+        let save = |intake::ExtractedFiles { files, flags, .. }| {
+            Ok(Version { files: store.save_files(&files)?, flags, ..Version::default() })
+        };
+        let versions = &Versions::open(&submission, student_files, &save)?;
+        let grade =
+            &|version: &Version, _: &[String]| Ok(self.results(&store.load_files(&version.files)?));
+        Candidates { store, rubric, members, released: parts, is_solution, versions, grade }
+            .update_attempts(&submission, &newest)?;
         store.save(&newest)?;
         Releases::compare(store, student_files, is_solution)?;
         Ok(write_grades(store).rows.remove(0))
@@ -276,4 +280,23 @@ pub(crate) fn own_work_replaces_a_copy_of_the_solution() {
     course.commit("09-30", "++++");
     course.release_solution();
     assert_grade(&course.clone_and_run(), 10.0, "matches the released solution.");
+}
+
+pub(crate) fn each_merged_line_has_its_own_last_commit() {
+    // The best work is neither the first parent, nor the last commit before the deadline.
+    for (count, best, points, question) in [(2, 0, 8.0, ""), (10, 9, 1.0, "only 10 are graded.")] {
+        let course = Course::new(RULES);
+        course.commit("09-01", "");
+        course.git("09-01", "branch -m graded");
+        let names = Vec::from_iter((0..count).map(|line| format!("line{line}")));
+        for (line, name) in names.iter().enumerate() {
+            course.git("09-02", &format!("checkout -qb {name} graded"));
+            let code = if line == best { "++++++++" } else { "+" };
+            course.commit(&format!("09-1{line}"), code);
+        }
+        course.git("09-30", "checkout -q graded");
+        course.commit("09-30", "+");
+        course.git("10-05", &format!("merge -q -s ours -m merge {}", names.join(" ")));
+        assert_grade(&course.clone_and_run(), points, question);
+    }
 }

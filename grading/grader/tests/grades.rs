@@ -385,7 +385,7 @@ fn regrading_uses_the_original_conditions() {
     alice.parts.insert("lab3a".to_owned(), later_part);
     let regrade = Regrade::load(&store, &[alice]).expect("all files are stored");
     let mut details: Vec<(String, String, Option<String>)> =
-        regrade.work.iter().map(stored_details).collect();
+        regrade.work.iter().map(|work| stored_details(&store, work)).collect();
     details.sort();
     assert_eq!(
         details,
@@ -399,16 +399,17 @@ fn regrading_uses_the_original_conditions() {
 }
 
 /// Returns a stored submission's parts, its source text, and the reason it is held.
-fn stored_details(work: &Work) -> (String, String, Option<String>) {
-    let Work::Stored { files: submission, parts } = work else {
+fn stored_details(store: &Store, work: &Work) -> (String, String, Option<String>) {
+    let Work::Stored(grader::runner::update::StoredWork { version, parts, .. }) = work else {
         panic!("expected a stored submission")
     };
-    let text = submission
-        .files
+    let text = store
+        .load_files(&version.files)
+        .expect("they are stored")
         .values()
         .map(|bytes| String::from_utf8_lossy(bytes).into_owned())
         .collect();
-    (parts.concat(), text, submission.review_reason.clone())
+    (parts.concat(), text, version.review_reason.clone())
 }
 
 #[test]

@@ -196,7 +196,7 @@ fn approved_submissions_are_graded() {
     let decisions = Decisions::load(&store).expect("the data is readable");
     let parts = ["lab2a", "lab2b"].map(str::to_owned);
     let approved_parts = |id, files, notes: &[String]| {
-        decisions.approved_parts(id, parts.iter(), files, notes).into_iter().collect::<Vec<_>>()
+        Vec::from_iter(parts.iter().filter(|part| decisions.is_approved(id, part, files, notes)))
     };
     assert_eq!(approved_parts("alice", "", &[]), ["lab2a"]);
     for (id, files, notes) in [
@@ -214,11 +214,7 @@ fn approved_submissions_are_graded() {
         .expect("the folder is writable");
     let decisions = Decisions::load(&store).expect("the data is readable");
     let reworded_reasons = ["`b.zip` cannot be read completely".to_owned()];
-    assert!(
-        decisions
-            .approved_parts("alice", parts.iter(), "some", &reworded_reasons)
-            .contains("lab2a")
-    );
+    assert!(decisions.is_approved("alice", "lab2a", "some", &reworded_reasons));
     // The points remain pending until the tests have run.
     assert_eq!(load_grades(&store).rows[0].points("").ungraded, 12.5);
 }
@@ -231,9 +227,9 @@ fn the_compiler_is_shown_and_results_without_it_still_hold() {
 
     let new = &mut lab2a(&mut row.student).conditions;
     new.compiler = "rustc 1.95.0".to_owned();
-    assert!(old.is_equivalent(new));
+    assert!(old.covers(new));
     new.setup = "another compiler".to_owned();
-    assert!(!old.is_equivalent(new));
+    assert!(!old.covers(new));
 
     let gradebook = Gradebook { rows: vec![row], ..Gradebook::default() };
     assert!(

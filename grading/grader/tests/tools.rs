@@ -18,6 +18,7 @@ fn main() -> std::process::ExitCode {
         candidates::only_the_points_that_depend_on_a_date_wait,
         candidates::a_fetch_that_is_shared_later_needs_a_decision,
         candidates::a_guess_about_an_earlier_commit_needs_a_decision,
+        candidates::each_merged_line_has_its_own_last_commit,
         candidates::an_upload_remains_a_candidate,
         candidates::own_work_replaces_a_copy_of_the_solution,
         clone::repositories_are_cloned_and_updated_whatever_their_branch,

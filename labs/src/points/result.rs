@@ -10,7 +10,7 @@ use std::time::Duration;
 const STUB_PREFIX: &str = "not implemented yet: ";
 
 /// A course test and its point value.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Test {
     /// The name, for example `lab2b_05_figure8`.
     pub name: String,

@@ -22,6 +22,7 @@ use crate::report::summary;
 use crate::runner::kit::Kit;
 use crate::runner::session::{Options, Work};
 use crate::runner::submission::SubmittedFiles;
+use crate::runner::update::{Role, StoredWork};
 use anyhow::{Context, anyhow, bail};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -118,8 +119,13 @@ fn choose_commit(
 
     // Grade the commit under the same conditions as the version that it replaces.
     let mut regrade = Regrade::load(store, std::slice::from_ref(student))?;
-    let files = SubmittedFiles::from_choice(store, &student.id, &version)?;
-    regrade.work = vec![Work::Stored { files, parts }];
+    let work = StoredWork {
+        id: student.id.clone(),
+        version: (&version).into(),
+        parts,
+        role: Role::Newest,
+    };
+    regrade.work = vec![Work::Stored(work)];
     regrade.grade(store, options)
 }
 

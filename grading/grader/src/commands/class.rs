@@ -14,12 +14,13 @@ use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::ledger::Ledger;
 use crate::grades::lock::Lock;
 use crate::grades::lookup::Lookup;
+use crate::grades::readings::Reading;
 use crate::grades::record::Student;
 use crate::grades::released::Releases;
 use crate::grades::run_notes::RunNotes;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
-use crate::grades::{backdated, candidates};
+use crate::grades::{backdated, stale_times};
 use crate::hand_ins::{Batch, Class, Lists, table};
 use crate::intake::{self, Concern, Flag, KnownNames, Submission};
 use crate::naming;
@@ -33,6 +34,7 @@ use crate::runner::seeds::{self, SeedsByPart};
 use crate::runner::session::{Options, PreparedKit, Work};
 use crate::runner::workshop::CourseLimits;
 use crate::say::FULL_LIST;
+use jiff::Timestamp;
 use labs::error::CliError;
 use scenario::last_result::SEEDS;
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,6 +99,7 @@ pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliE
 /// A run whose inputs have been read and checked.
 struct Run<'a> {
     arguments: &'a RunArguments,
+    started: Timestamp,
     kit: Kit,
     store: Store,
     /// `None` in a dry run.
@@ -123,6 +126,7 @@ struct Run<'a> {
 impl Run<'_> {
     /// Reads all inputs, so that errors are reported before the kit is built, which takes minutes.
     fn plan(kit: Kit, arguments: &RunArguments) -> Result<Run<'_>, CliError> {
+        let started = Timestamp::now();
         let mut class = find_submissions(arguments)?;
         let list_paths = ListPaths::find(arguments)?;
 
@@ -189,6 +193,7 @@ impl Run<'_> {
         }
 
         Ok(Run {
+            started,
             arguments,
             kit,
             store,
@@ -251,6 +256,7 @@ impl Run<'_> {
         self.mark_unfinished()?;
 
         self.record_inputs();
+        self.state.save(&self.store)?;
         self.save_notes(notes)?;
         let class = self.batches.iter().flat_map(|batch| batch.submissions.clone()).collect();
         let own = machines::select_submissions(&self.arguments.machines, &self.store, class)?;
@@ -270,11 +276,9 @@ impl Run<'_> {
     }
 
     /// Grades those submissions of a batch that are this machine's `own`.
-    fn grade_batch(&mut self, batch: Batch, own: &[Submission]) -> Result<(), CliError> {
-        let Batch { parts, submissions, matches, mut hashes } = batch;
-
+    fn grade_batch(&self, batch: Batch, own: &[Submission]) -> Result<(), CliError> {
         // Build the kit, and read the rubric again for the tests that it actually contains.
-        let options = Options { parts: parts.clone(), ..self.options.clone() };
+        let options = Options { parts: batch.parts.clone(), ..self.options.clone() };
         let mut prepared_kit = PreparedKit::new(self.kit.clone(), options)?;
         prepared_kit.restrict_tests(&self.graded_students);
         let tests = &prepared_kit.artifacts.listed_tests;
@@ -289,24 +293,26 @@ impl Run<'_> {
         let seeds = self.select_seeds(&rubric)?;
 
         // Record what this machine is about to grade, so that the grades show it as pending.
-        let Run { store, kit, state, .. } = self;
+        let Run { store, kit, started, .. } = self;
+        let mut hashes = batch.hashes.clone();
         hashes.retain(|id, _| own.iter().any(|submission| submission.id == *id));
-        let tests = prepared_kit.artifacts.tests();
-        for part in &parts {
-            state.plan(part, prepared_kit.conditions(part, &seeds), &tests, &hashes);
-        }
-        state.save(store)?;
-        Gradebook::save_class(store, &rubric, &matches, &submissions, &parts)?;
+        let conditions = prepared_kit.all_conditions(&seeds);
+        let tests = prepared_kit.tests();
+        let mut reading =
+            Reading { time: *started, rubric, conditions, tests, batch, records: BTreeMap::new() };
+        reading.begin(store, &hashes)?;
         summary::write(store)?;
 
-        let own = submissions.into_iter().filter(|submission| hashes.contains_key(&submission.id));
-        prepared_kit.grade(store, seeds, &Vec::from_iter(own.map(Work::New)))?;
+        let Batch { parts, submissions, matches, .. } = &reading.batch;
+        let own = submissions.iter().filter(|submission| hashes.contains_key(&submission.id));
+        let work = Vec::from_iter(own.map(|submission| Work::New(Box::new(submission.clone()))));
+        reading.records = prepared_kit.grade(store, seeds, &work)?;
         kit.compare_with_releases(store)?;
         if !self.arguments.is_exam {
-            EqualParts::add_parts(store, &parts, &matches)?;
+            EqualParts::add_parts(store, parts, matches)?;
             EqualParts::update(store, &kit.solution())?;
         }
-        Ok(())
+        reading.save(store)
     }
 
     /// Names the files that the last run had and this one lacks.
@@ -459,7 +465,7 @@ fn inspect(
         }
         batch.hashes.insert(submission.id.clone(), hash(&extracted.files));
     }
-    candidates::flag_reused_times(batch, store)
+    stale_times::add_flags(batch, store)
 }
 
 /// Reads the rows of these parts, and notes the input that has no effect.

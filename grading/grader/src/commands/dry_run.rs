@@ -1,13 +1,13 @@
 //! `cargo grade run --dry-run`: lists who submitted what and when, without building or grading
 //! anything.
 
-use crate::grades::candidates::earlier_uploads;
 use crate::grades::choices::Choices;
 use crate::grades::earlier::Deadlines;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::member::{Member, Timing, with_unlisted};
 use crate::grades::record::lab;
 use crate::grades::store::Store;
+use crate::grades::versions::earlier_uploads;
 use crate::hand_ins::Batch;
 use crate::intake::{self, Fetches, History, Platform, Submission, SubmissionTime, Timeline};
 use crate::people::{

@@ -5,14 +5,14 @@ use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
 use crate::grades::record::is_selected;
 use crate::grades::record::{Seeds, Student};
-use crate::grades::row::Entry;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
+use crate::grades::versions::Version;
 use crate::report::summary;
 use crate::runner::kit::Kit;
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::session::{Options, PreparedKit, Work};
-use crate::runner::submission::SubmittedFiles;
+use crate::runner::update::{Role, StoredWork, stale_kept_work};
 use crate::runner::workshop::CourseLimits;
 use labs::error::CliError;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,21 +39,19 @@ impl Regrade {
         let mut regrade = Regrade { previous_results: students.to_vec(), ..Regrade::default() };
         for student in students {
             for (part, result) in &student.parts {
+                // Report damage now, because building the kit takes minutes.
+                store.load_intact_files(&result.files)?;
                 regrade.seeds.push((part.clone(), result.conditions.seeds));
                 regrade.solved = regrade.solved.max(result.conditions.solved.clone());
             }
-            for (files, parts) in versions(store, student)? {
-                regrade.work.push(Work::Stored { files, parts });
-            }
+            regrade.work.extend(versions(student, Role::Newest));
 
             for mut attempt in store.attempts(&student.id)? {
                 // Skip the parts with the newest files. Their results apply to this attempt too.
                 attempt.results.parts.retain(|part, earlier| {
                     student.parts.get(part).is_some_and(|newest| newest.files != earlier.files)
                 });
-                for (files, parts) in versions(store, &attempt.results)? {
-                    regrade.work.push(Work::Earlier { files, parts });
-                }
+                regrade.work.extend(versions(&attempt.results, Role::Earlier));
             }
         }
         Ok(regrade)
@@ -106,7 +104,8 @@ impl Regrade {
         let mut prepared_kit = PreparedKit::new(kit.clone(), options)?;
         prepared_kit.restrict_tests(&self.previous_results);
         prepared_kit.limits = limits;
-        prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)
+        prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)?;
+        Ok(())
     }
 }
 
@@ -142,51 +141,33 @@ pub(super) fn own_results(store: &Store, rows: &[Row]) -> Result<Vec<Student>, C
 /// files come from the grades folder, because the latest download may no longer contain them.
 pub(super) fn update_kept(store: &Store, kit: &Kit, options: Options) -> Result<(), CliError> {
     let mut regrade = Regrade::default();
-    let mut planned = BTreeSet::new();
-    for row in &Gradebook::load(store)?.rows {
-        for (part, kept) in &row.kept {
-            let Entry { submission, result, .. } = &row.entries[part];
-            if !kept.is_stale || !is_selected(part, &options.parts) {
-                continue;
-            }
-
-            // Grade each version once, even if several members of a team keep it.
-            let is_new = planned.insert((submission.clone(), part.clone(), result.files.clone()));
-            if !is_new {
-                continue;
-            }
-
-            let mut cached = store.versions(submission)?;
-            let parts = [(part.clone(), result.clone())].into();
-            cached.push(Student { id: submission.clone(), parts });
-            let files = SubmittedFiles::from_stored(store, submission, result)?;
-            regrade.work.push(Work::Kept { files, parts: vec![part.clone()], cached });
+    let gradebook = Gradebook::load(store)?;
+    for (part, kept) in gradebook.rows.iter().flat_map(|row| &row.kept) {
+        if kept.is_stale && is_selected(part, &options.parts) {
             regrade.seeds.push((part.clone(), kept.seeds));
         }
     }
-    if regrade.work.is_empty() {
+    if regrade.seeds.is_empty() {
         return Ok(());
     }
 
+    regrade.work = stale_kept_work(&gradebook).into_iter().map(Work::Stored).collect();
     regrade.previous_results = store.students()?;
     regrade.solved = store.released()?;
     regrade.run(store, kit, options)
 }
 
-/// Groups a student's parts by the files that they were graded from, and loads those files.
-fn versions(
-    store: &Store,
-    student: &Student,
-) -> Result<Vec<(SubmittedFiles, Vec<String>)>, CliError> {
+/// Groups a student's parts by the files that they were graded from.
+fn versions(student: &Student, role: Role) -> Vec<Work> {
     let mut versions: BTreeMap<(&String, &Vec<String>), Vec<String>> = BTreeMap::new();
     for (part, result) in &student.parts {
         versions.entry((&result.files, &result.notes)).or_default().push(part.clone());
     }
 
-    let mut loaded = Vec::new();
+    let mut work = Vec::new();
     for parts in versions.into_values() {
-        let files = SubmittedFiles::from_stored(store, &student.id, &student.parts[&parts[0]])?;
-        loaded.push((files, parts));
+        let version = Version::of(&student.parts[&parts[0]]);
+        work.push(Work::Stored(StoredWork { id: student.id.clone(), version, parts, role }));
     }
-    Ok(loaded)
+    work
 }

@@ -1,6 +1,6 @@
 //! Stores the versions of a submission that may count instead of the newest.
 
-use crate::grades::record::Student;
+use crate::grades::record::{PartResult, Student};
 use crate::grades::store::Store;
 use crate::intake::{Flag, SubmissionTime};
 use jiff::Timestamp;
@@ -24,6 +24,11 @@ pub struct Attempt {
 }
 
 impl Attempt {
+    /// Returns the results of the first part, which identify the attempt's files.
+    pub(super) fn first_result(&self) -> Option<&PartResult> {
+        self.results.parts.values().next()
+    }
+
     /// Creates an attempt whose time and files are not in doubt.
     pub fn new(submitted: SubmissionTime, results: Student) -> Attempt {
         Attempt { submitted, results, missing_at: None, flags: Vec::new() }
@@ -43,6 +48,27 @@ impl Store {
     pub(crate) fn versions(&self, id: &str) -> Result<Vec<Student>, CliError> {
         let earlier = self.attempts(id)?.into_iter().map(|attempt| attempt.results);
         Ok(self.student(id)?.into_iter().chain(earlier).collect())
+    }
+
+    /// Adds the attempts at these parts that only other folders have seen.
+    pub(crate) fn copy_attempts(
+        &self,
+        sources: &[Store],
+        id: &str,
+        parts: &[String],
+    ) -> Result<(), CliError> {
+        let mut attempts = self.attempts(id)?;
+        for source in sources {
+            for mut new in source.attempts(id)? {
+                new.results.parts.retain(|part, _| parts.contains(part));
+                if !new.results.parts.is_empty()
+                    && attempts.iter().all(|old| old.submitted != new.submitted)
+                {
+                    attempts.push(new);
+                }
+            }
+        }
+        self.save_attempts(id, &attempts)
     }
 
     /// Writes the attempts of a submission.

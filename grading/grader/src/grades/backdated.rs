@@ -20,8 +20,11 @@ const DIR: &str = "fetches";
 impl Store {
     /// Returns the fetches of a submission: those of its clone, and those that earlier runs stored.
     pub(crate) fn fetches(&self, submission: &Submission) -> Result<Option<Fetches>, CliError> {
-        let shared = self.read_json(&format!("{DIR}/{}.json", submission.id))?;
-        Ok(Fetches::of(submission, shared)?)
+        Ok(Fetches::combine(Fetches::of(submission)?, self.shared_fetches(&submission.id)?))
+    }
+
+    pub(super) fn shared_fetches(&self, id: &str) -> Result<Option<Fetches>, CliError> {
+        self.read_json(&format!("{DIR}/{id}.json"))
     }
 
     /// Adds the fetches that another grades folder has stored for a submission.

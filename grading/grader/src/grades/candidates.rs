@@ -3,30 +3,20 @@
 
 use crate::grades::attempts::Attempt;
 use crate::grades::earlier::{Deadlines, grade_versions_and_own_work};
-use crate::grades::member::{Member, PEOPLE_FILE};
+use crate::grades::member::Member;
 use crate::grades::record::{PartResult, Student};
 use crate::grades::store::{Store, hash};
-use crate::hand_ins::Batch;
-use crate::intake::{
-    self, Commit, Concern, ExtractedFiles, Flag, History, Submission, SubmissionTime, TimeSource,
-    Timeline,
-};
+use crate::grades::versions::{Version, Versions, competes, key};
+use crate::intake::{Concern, Submission, SubmissionTime, TimeSource, Timeline};
 use crate::people::Rubric;
 use labs::error::CliError;
 use labs::files::Files;
-use labs::student_files::StudentFiles;
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-/// Where the files of a version come from.
-pub enum Source<'a> {
-    /// An earlier run has stored them with this result.
-    Stored(&'a PartResult),
-    /// They were read from a commit or an upload.
-    Read(Box<ExtractedFiles>),
-}
+/// Returns a version's results in these parts.
+type Grade<'a> = &'a dyn Fn(&Version, &[String]) -> Result<Student, CliError>;
 
-/// What decides which versions may count.
+/// What decides which versions of a submission may count.
 pub struct Candidates<'a> {
     /// The grades folder.
     pub store: &'a Store,
@@ -34,41 +24,14 @@ pub struct Candidates<'a> {
     pub rubric: &'a Rubric,
     /// The class.
     pub members: &'a [Member],
-    /// The files that students write.
-    pub student_files: &'a StudentFiles,
     /// The parts whose solutions are released.
     pub released: &'a [String],
     /// Returns whether these files have the solution of a part.
     pub is_solution: &'a dyn Fn(&str, &Files) -> bool,
-}
-
-/// Returns a version's results in these parts. It may reuse the results of other versions.
-type Tester<'a> = &'a dyn Fn(Source<'_>, &[String], &[Student]) -> Result<Student, CliError>;
-
-/// The known versions of one submission.
-#[derive(Default)]
-struct Versions {
-    history: Option<History>,
-    commits: Vec<Commit>,
-    uploads: Vec<Submission>,
-    /// The attempts of earlier runs.
-    stored: Vec<Attempt>,
-}
-
-impl Versions {
-    fn timeline(&self) -> Timeline {
-        let stored = self.stored.iter().map(|attempt| attempt.submitted.clone());
-        let uploads = stored.chain(self.uploads.iter().filter_map(Submission::submitted));
-        Timeline { commits: self.commits.clone(), uploads: uploads.collect() }
-    }
-
-    fn upload_at(&self, version: &SubmissionTime) -> Option<&Submission> {
-        self.uploads.iter().rfind(|upload| upload.submitted().as_ref() == Some(version))
-    }
-
-    fn stored_at(&self, version: &SubmissionTime) -> Option<&Attempt> {
-        self.stored.iter().find(|attempt| attempt.submitted == *version)
-    }
+    /// The submission's uploads and commits.
+    pub versions: &'a Versions<'a>,
+    /// Tests a version.
+    pub grade: Grade<'a>,
 }
 
 impl Candidates<'_> {
@@ -81,7 +44,6 @@ impl Candidates<'_> {
         &self,
         submission: &Submission,
         newest: &Student,
-        test: Tester<'_>,
     ) -> Result<(), CliError> {
         // Keep the stored attempts for a later run that has the times again.
         let Some(submitted) = submission.submitted() else { return Ok(()) };
@@ -91,12 +53,12 @@ impl Candidates<'_> {
             Vec::from_iter(self.members.iter().flat_map(|own| own.flags.values().flatten()));
         let mut flags = submission.flags.clone();
         flags.retain(|flag| match flag.concern {
-            Concern::Lateness { .. } => asked.contains(&flag),
-            _ => first_result(&newest).is_some_and(|result| result.notes.contains(&flag.message)),
+            Concern::Lateness { .. } => asked.iter().any(|asked| asked.message == flag.message),
+            _ => newest.first_result().is_some_and(|result| result.notes.contains(&flag.message)),
         });
         newest.flags = flags;
         let mut attempts = self.store.attempts(&submission.id)?;
-        let graded = self.grade_earlier(submission, &mut newest, &attempts, test)?;
+        let graded = self.grade_earlier(submission, &mut newest, attempts.clone())?;
 
         for attempt in attempts
             .iter_mut()
@@ -117,46 +79,31 @@ impl Candidates<'_> {
         &self,
         submission: &Submission,
         newest: &mut Attempt,
-        stored: &[Attempt],
-        test: Tester<'_>,
+        mut stored: Vec<Attempt>,
     ) -> Result<Vec<Attempt>, CliError> {
-        let mut versions = self.read_commits(submission)?;
-        versions.stored = stored.to_vec();
-        versions
-            .stored
-            .retain(|old| is_earlier(old, newest) && self.may_return(old, submission, newest));
-        versions.uploads = earlier_uploads(submission, self.student_files);
-        let mut cached: Vec<Student> =
-            stored.iter().chain([&*newest]).map(|attempt| attempt.results.clone()).collect();
-        let Some(fetches) = self.store.fetches(submission)? else {
-            return self.select(&versions, newest, &mut cached, test);
-        };
+        stored.retain(|old| is_earlier(old, newest) && self.may_return(old, submission, newest));
+        let mut timeline = self.versions.record.borrow().timeline.clone();
+        let fetches = self.versions.record.borrow().all_fetches(&submission.id, self.store)?;
+        let Some(fetches) = fetches else { return self.select(timeline, &stored, newest) };
         self.store.save_fetches(&submission.id, &fetches)?;
 
         // A run that did not know these fetches may have believed a commit's date.
-        let mut backdated =
-            Vec::from_iter(versions.commits.iter().map(|commit| commit.version.clone()));
+        let mut backdated = Vec::from_iter(timeline.commits.iter().map(|commit| &commit.version));
         backdated.retain(|commit| fetches.missing_at(commit).is_some());
-        if let Some(history) = &versions.history {
-            versions
-                .stored
-                .retain(|old| !backdated.iter().any(|commit| self.is_commit(old, commit, history)));
-        }
+        stored.retain(|old| !backdated.iter().any(|commit| self.may_be_commit(old, commit)));
 
         // Select with the commits' own dates, to find out what depends on backdated ones.
         let mut attempts = Vec::new();
         if !backdated.is_empty() {
-            attempts = self.select(&versions, newest, &mut cached, test)?;
+            attempts = self.select(timeline.clone(), &stored, newest)?;
             attempts.retain_mut(|attempt| {
                 attempt.missing_at = fetches.missing_at(&attempt.submitted);
                 attempt.missing_at.is_some()
             });
         }
 
-        for commit in &mut versions.commits {
-            fetches.correct(&mut commit.version);
-        }
-        attempts.extend(self.select(&versions, newest, &mut cached, test)?);
+        timeline.correct(&fetches);
+        attempts.extend(self.select(timeline, &stored, newest)?);
         Ok(attempts)
     }
 
@@ -173,201 +120,104 @@ impl Candidates<'_> {
         let is_own = self.members.iter().any(|own| counts_for(own, old) && counts_for(own, newest));
         let is_in_doubt =
             old.flags.iter().any(|flag| matches!(flag.concern, Concern::Lateness { .. }));
-        is_own && !is_in_doubt && !submission.is_listed && !submission.is_students_choice()
+        is_own && !is_in_doubt && !self.versions.record.borrow().has_all_uploads
     }
 
-    /// Returns whether an attempt has a commit's date and files. One that was the newest has no ID.
-    fn is_commit(&self, attempt: &Attempt, commit: &SubmissionTime, history: &History) -> bool {
-        let (Some(result), Some(id)) = (first_result(attempt), &commit.commit) else {
-            return false;
-        };
+    /// Returns whether an attempt has a commit's date, and no other files. One that was the newest
+    /// has no ID.
+    fn may_be_commit(&self, attempt: &Attempt, commit: &SubmissionTime) -> bool {
+        let files = attempt.first_result().map(|result| &result.files);
         attempt.submitted.time == commit.time
-            && history
-                .lab_files(id, self.student_files)
-                .is_ok_and(|files| hash(&files) == result.files)
+            && self.versions.read(commit).ok().flatten().is_none_or(|own| Some(&own.files) == files)
     }
 
-    fn read_commits(&self, submission: &Submission) -> Result<Versions, CliError> {
-        match History::for_grading(submission, self.student_files) {
-            Ok(Some((history, commits))) => {
-                Ok(Versions { history: Some(history), commits, ..Versions::default() })
-            }
-            Ok(None) => Ok(Versions::default()),
-            // A lasting failure has been flagged for staff, and must not stop the whole class.
-            Err(_) if submission.flags.iter().any(Flag::is_about_missing_history) => {
-                Ok(Versions::default())
-            }
-            Err(error) => Err(CliError::failed(format!(
-                "cannot read the commits of {}: {error}. Fix this, and grade again",
-                submission.id
-            ))),
-        }
-    }
-
-    /// Tests the versions that may count, and adds their results to `cached`.
+    /// Tests the versions that may count, including the `stored` attempts of earlier runs.
     fn select(
         &self,
-        versions: &Versions,
+        mut timeline: Timeline,
+        stored: &[Attempt],
         newest: &mut Attempt,
-        cached: &mut Vec<Student>,
-        test: Tester<'_>,
     ) -> Result<Vec<Attempt>, CliError> {
-        let timeline = versions.timeline();
-        let key = |version: &SubmissionTime| (version.time, version.commit.clone());
+        timeline.uploads.splice(..0, stored.iter().map(|attempt| attempt.submitted.clone()));
+
         let mut guesses = BTreeMap::new();
-        let grade = |version: &SubmissionTime, parts: &[String]| -> Result<_, CliError> {
-            let Some(source) = self.source(versions, version) else { return Ok(None) };
-            if let Source::Read(files) = &source {
-                guesses.insert(key(version), files.flags.clone());
-            }
-            let results = test(source, parts, cached)?;
-            cached.push(results.clone());
-            Ok(Some(results))
+        let grade = |time: &SubmissionTime, parts: &[String]| {
+            let Some(version) = self.find(time, stored)? else { return Ok(None) };
+            guesses.insert(key(time), version.flags.clone());
+            (self.grade)(&version, parts).map(Some)
         };
-        // Every cutoff asks about the same versions.
-        let copies = RefCell::new(BTreeMap::new());
-        let is_copy = |part: &str, version: &SubmissionTime| {
-            self.released.iter().any(|released| released == part)
-                && *copies.borrow_mut().entry((part.to_owned(), key(version))).or_insert_with(
-                    || {
-                        let files = self.files(versions, newest, version);
-                        files.is_some_and(|files| (self.is_solution)(part, &files))
-                    },
-                )
-        };
-        let mut attempts = grade_versions_and_own_work(
-            self.rubric,
-            self.members,
-            newest,
-            &timeline,
-            is_copy,
-            grade,
-        )?;
+        let is_copy =
+            |part: &str, version: &SubmissionTime| self.is_copy(part, version, stored, newest);
+        let Candidates { rubric, members, .. } = self;
+        let mut attempts =
+            grade_versions_and_own_work(rubric, members, newest, &timeline, is_copy, grade)?;
+        for Attempt { submitted, flags, .. } in &mut attempts {
+            *flags = guesses.get(&key(submitted)).cloned().unwrap_or_default();
+        }
 
         let mut flags = Vec::new();
         for part in newest.results.parts.keys() {
-            if let Some(due) = Deadlines::new(self.rubric, self.members, &newest.results.id, part) {
+            if let Some(due) = Deadlines::new(rubric, members, &newest.results.id, part) {
                 let skipped = &|version: &SubmissionTime| is_copy(part, version);
                 flags.extend(due.check_lines(part, &timeline, newest.submitted.time, skipped));
             }
         }
         newest.flags.retain(|flag| !matches!(flag.concern, Concern::Lines(_)));
         newest.flags.extend(flags);
-
-        for Attempt { submitted, flags, .. } in &mut attempts {
-            let stored = versions.stored_at(submitted).map(|old| &old.flags);
-            *flags = guesses.get(&key(submitted)).or(stored).cloned().unwrap_or_default();
-        }
         Ok(attempts)
     }
 
-    /// Finds the files of an earlier version, in its commit or else in a stored attempt.
-    fn source<'v>(&self, versions: &'v Versions, version: &SubmissionTime) -> Option<Source<'v>> {
-        if let Some(upload) = versions.upload_at(version) {
-            let files = intake::extract_with_sources(upload, self.student_files);
-            return Some(Source::Read(Box::new(files)));
-        }
-        let stored = versions.stored_at(version).and_then(first_result);
+    /// Finds the files of an earlier version, in its commit or upload, or else in a stored attempt.
+    fn find(&self, time: &SubmissionTime, stored: &[Attempt]) -> Result<Option<Version>, CliError> {
+        let attempt = stored.iter().find(|attempt| is_same(&attempt.submitted, time));
+        let result = attempt.and_then(Attempt::first_result);
 
-        // Read the commit again, because git or an older kit may have missed files. After a force
-        // push it may be gone, so then try only if tests were not graded.
-        let is_in_history = versions.commits.iter().any(|commit| commit.version == *version);
-        if (is_in_history || stored.is_none_or(PartResult::has_ungraded_tests))
-            && let (Some(history), Some(commit)) = (&versions.history, &version.commit)
-            && let Some(files) = history.graded_files(commit, self.student_files)
+        // Read it again, because git or an older kit may have missed files. After a force push it
+        // may be gone, so then try only if tests were not graded.
+        if (self.versions.contains(time) || result.is_none_or(PartResult::has_ungraded_tests))
+            && let Some(version) = self.versions.read(time)?
         {
-            return Some(Source::Read(Box::new(files)));
+            return Ok(Some(version));
         }
-        stored.map(Source::Stored)
+        if let (Some(attempt), Some(result)) = (attempt, result) {
+            return Ok(Some(Version { flags: attempt.flags.clone(), ..Version::of(result) }));
+        }
+        if self.versions.can_read(time) {
+            return Ok(None);
+        }
+        let reason = "An earlier version may count, but no machine has read it. Staff can grade it \
+                      by repeating the run in the merged folder, without --shard.";
+        let review_reason = Some(reason.to_owned());
+        Ok(Some(Version { files: hash(&Files::new()), review_reason, ..Version::default() }))
     }
 
-    /// Returns only the lab files of a version, which is much faster than [`Self::source`].
-    fn files(
+    fn is_copy(
         &self,
-        versions: &Versions,
+        part: &str,
+        time: &SubmissionTime,
+        stored: &[Attempt],
         newest: &Attempt,
-        version: &SubmissionTime,
-    ) -> Option<Files> {
-        let mut graded = versions.stored.iter().chain([newest]);
-        if let Some(attempt) = graded.find(|attempt| attempt.submitted == *version) {
-            return self.store.load_files(&first_result(attempt)?.files).ok();
+    ) -> bool {
+        if !self.released.iter().any(|released| released == part) {
+            return false;
         }
-        if let Some(upload) = versions.upload_at(version) {
-            return Some(intake::extract(upload, self.student_files).files);
-        }
-        versions.history.as_ref()?.lab_files(version.commit.as_ref()?, self.student_files).ok()
+        self.versions.is_copy(part, time, self.is_solution).unwrap_or_else(|| {
+            let attempt = stored.iter().chain([newest]).find(|own| is_same(&own.submitted, time));
+            let files =
+                attempt.and_then(|own| self.store.load_files(&own.first_result()?.files).ok());
+            files.is_some_and(|files| (self.is_solution)(part, &files))
+        })
     }
 }
 
-/// Returns the uploads that may count instead of the newest.
-pub(crate) fn earlier_uploads(submission: &Submission, list: &StudentFiles) -> Vec<Submission> {
-    let Some(newest) = submission.submitted().filter(|_| !submission.is_students_choice()) else {
-        return Vec::new();
-    };
-    let mut uploads = submission.earlier.clone();
-    uploads.retain(|upload| upload.submitted().is_some_and(|old| competes(&old, &newest)));
-    // A report that is uploaded by itself does not replace the code.
-    uploads.retain(|upload| !intake::extract(upload, list).files.is_empty());
-    uploads
-}
-
-/// Flags the submissions whose listed time an earlier run has seen with other files.
-pub(crate) fn flag_reused_times(batch: &mut Batch, store: &Store) -> Result<(), CliError> {
-    let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-    let mut is_stale = false;
-    for submission in batch.submissions.iter_mut().filter(|submission| !submission.is_listed) {
-        let Some(listed) = submission.submitted().filter(|time| time.source == TimeSource::List)
-        else {
-            continue;
-        };
-        // The students' earlier work may have had other IDs.
-        let mut ids = BTreeSet::from([&submission.id]);
-        for student in &batch.matches.people {
-            if student.submission.as_ref() == Some(&submission.id) {
-                let records = members.iter().filter(|member| member.id == student.person.id);
-                ids.extend(records.flat_map(Member::submissions));
-            }
-        }
-        let mut attempts = Vec::new();
-        for id in ids {
-            attempts.extend(store.attempts(id)?.into_iter().filter(|old| old.submitted == listed));
-        }
-
-        // The files that had this time first are not in doubt. Later ones are stored with the flag.
-        let flag = Flag::reused_time(listed.time);
-        let is_original = |old: &Attempt| {
-            first_result(old).map(|result| &result.files) == batch.hashes.get(&submission.id)
-                && !old.flags.contains(&flag)
-        };
-        if !attempts.is_empty() && !attempts.iter().any(is_original) {
-            submission.flags.push(flag);
-            is_stale = true;
-        }
-    }
-
-    for submission in &mut batch.submissions {
-        if is_stale && submission.submitted_at.is_none() && submission.flags.is_empty() {
-            let message = "The list of times lacks this upload, and may be out of date.";
-            submission.flags.push(Flag::maybe_later(message));
-        }
-    }
-    Ok(())
-}
-
-/// Returns whether a version is earlier than the newest. A commit's date, which students can set,
-/// does not compete with a time from another source.
-fn competes(old: &SubmissionTime, newest: &SubmissionTime) -> bool {
-    old.time < newest.time && (newest.source.is_repository() || !old.source.is_repository())
-}
-
-/// Returns the results of an attempt's first part, which identify the attempt's files.
-fn first_result(attempt: &Attempt) -> Option<&PartResult> {
-    attempt.results.parts.values().next()
+/// Returns whether an attempt is for a version. It has no commit ID if it was the newest.
+fn is_same(attempt: &SubmissionTime, version: &SubmissionTime) -> bool {
+    attempt.time == version.time && (attempt.commit.is_none() || attempt.commit == version.commit)
 }
 
 fn has_same_files(left: &Attempt, right: &Attempt) -> bool {
-    first_result(left).map(|result| &result.files)
-        == first_result(right).map(|result| &result.files)
+    left.first_result().map(|result| &result.files)
+        == right.first_result().map(|result| &result.files)
 }
 
 /// Returns whether a stored attempt is an earlier version of the newest, with a time that is as

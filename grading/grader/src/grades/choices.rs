@@ -8,6 +8,7 @@ use crate::grades::attempts::Attempt;
 use crate::grades::member::Member;
 use crate::grades::record::Student;
 use crate::grades::store::Store;
+use crate::grades::versions::Version;
 use crate::intake::{Concern, Flag, SubmissionTime};
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
@@ -50,6 +51,12 @@ pub struct ChosenVersion {
     pub files: String,
     /// The notes on those files.
     pub notes: Vec<String>,
+}
+
+impl From<&ChosenVersion> for Version {
+    fn from(ChosenVersion { files, notes, .. }: &ChosenVersion) -> Version {
+        Version { files: files.clone(), notes: notes.clone(), ..Version::default() }
+    }
 }
 
 /// All choices for a class, by submission and part.

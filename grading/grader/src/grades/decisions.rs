@@ -85,17 +85,20 @@ impl Decisions {
         Ok(Decisions(store.read_json(FILE)?.unwrap_or_default()))
     }
 
-    /// Merges the decisions from several grades folders into `destination`.
+    /// Merges the decisions from several grades folders into `destination`, whose own come last, and
+    /// so take precedence.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written.
     pub fn merge(sources: &[Store], destination: &Store) -> Result<(), CliError> {
-        let mut decisions = Decisions::load(destination)?.0;
+        let Decisions(own) = Decisions::load(destination)?;
+        let mut decisions = Vec::new();
         for folder in sources {
             let Decisions(mut new) = Decisions::load(folder)?;
-            new.retain(|decision| !decisions.contains(decision));
+            new.retain(|decision| !own.contains(decision));
             decisions.extend(new);
         }
+        decisions.extend(own);
         if decisions.is_empty() {
             Ok(())
         } else {
@@ -121,19 +124,10 @@ impl Decisions {
         })
     }
 
-    /// Returns the held parts that can now be graded because staff approved these exact files.
-    pub fn approved_parts<'a>(
-        &self,
-        submission: &str,
-        parts: impl Iterator<Item = &'a String>,
-        files: &str,
-        notes: &[String],
-    ) -> BTreeSet<String> {
-        let is_approved = |part: &&String| {
-            self.latest_for(submission, part, files, notes)
-                .is_some_and(|decision| decision.verdict == Verdict::Grade)
-        };
-        parts.filter(is_approved).cloned().collect()
+    /// Returns whether staff have approved exactly these files for a part.
+    pub fn is_approved(&self, submission: &str, part: &str, files: &str, notes: &[String]) -> bool {
+        self.latest_for(submission, part, files, notes)
+            .is_some_and(|decision| decision.verdict == Verdict::Grade)
     }
 
     /// Applies `zero` decisions by marking ungraded tests as failed.

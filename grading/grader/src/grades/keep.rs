@@ -104,8 +104,7 @@ impl<'a> Alternatives<'a> {
 
             // Otherwise use the ledger's results, which may need to be graded again.
             let result = recorded_result(part, entry, seeds, decisions);
-            let is_stale =
-                result.has_ungraded_tests() || !result.conditions.is_equivalent(conditions);
+            let is_stale = result.has_ungraded_tests() || !result.conditions.covers(conditions);
             recorded.insert(part, RecordedPart { result, kept: Kept { seeds, is_stale } });
         }
         Alternatives { current, recorded }

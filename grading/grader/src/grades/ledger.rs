@@ -11,7 +11,7 @@
 //! - Rejected: storing points as a minimum, which secret seeds could never correct.
 
 use crate::grades::member::Member;
-use crate::grades::record::{PartResult, Student};
+use crate::grades::record::Student;
 use crate::grades::row::{Entries, Entry, Row};
 use crate::grades::run_state::{RunState, is_pending};
 use crate::grades::store::Store;
@@ -49,9 +49,13 @@ impl Ledger {
         Ledger([(member.id.clone(), self.entries(member))].into())
     }
 
-    /// Returns the part and the results of every entry.
-    pub(super) fn into_results(self) -> impl Iterator<Item = (String, PartResult)> {
-        self.0.into_values().flatten().map(|(part, entry)| (part, entry.result))
+    /// Returns the results of every entry.
+    pub(crate) fn into_versions(self) -> impl Iterator<Item = Student> {
+        let entries = self.0.into_values().flatten();
+        entries.map(|(part, entry)| Student {
+            id: entry.submission,
+            parts: [(part, entry.result)].into(),
+        })
     }
 
     /// Gives each student with a new ID the entries of their former one. A student who returns to an
@@ -146,18 +150,20 @@ impl Ledger {
         ledger.save(store)
     }
 
-    /// Copies the entries that `destination` lacks from `source`, with the files that they refer
-    /// to. If both have an entry for a student and part, that of `destination` stays.
-    pub(crate) fn copy(source: &Store, destination: &Store) -> Result<(), CliError> {
+    /// Copies the entries that are kept in the `rows` of `source`, except for the parts that
+    /// `destination` has `graded` itself.
+    pub(crate) fn copy_kept(
+        source: &Store,
+        rows: &[Row],
+        destination: &Store,
+        graded: &BTreeSet<&String>,
+    ) -> Result<(), CliError> {
         let mut ledger = Ledger::load(destination)?;
-        for (id, entries) in Ledger::load(source)?.0 {
-            let known = ledger.0.entry(id).or_default();
-            for (part, entry) in entries {
-                if !destination.path.join("taken").join(&entry.result.files).is_dir() {
-                    destination.save_files(&source.load_files(&entry.result.files)?)?;
-                }
-                known.entry(part).or_insert(entry);
-            }
+        for (id, mut entries) in Ledger::load(source)?.0 {
+            let is_kept =
+                |part| rows.iter().any(|row| row.member.id == id && row.kept.contains_key(&part));
+            entries.retain(|part, _| !graded.contains(part) && is_kept(part.clone()));
+            ledger.0.entry(id).or_default().extend(entries);
         }
         ledger.save(destination)
     }

@@ -256,6 +256,16 @@ impl Member {
         timing.or(self.due.get(part)).or(rubric.deadlines.get(part)).copied()
     }
 
+    /// Returns when a part was handed in. The oldest grades folders record only the delay.
+    pub(crate) fn submitted(&self, part: &str, rubric: &Rubric) -> Option<SubmissionTime> {
+        if let Some(timing) = self.timing.get(part) {
+            return timing.submitted.clone();
+        }
+        let delay = SignedDuration::from_secs((*self.late.get(part)?)?);
+        let time = self.course_deadline(part, rubric)?.checked_add(rubric.grace + delay).ok()?;
+        Some(SubmissionTime { time, source: crate::intake::TimeSource::Platform, commit: None })
+    }
+
     /// Returns how many days late a part is; 0 if that is unknown.
     pub(crate) fn days_late(&self, part: &str, rubric: &Rubric) -> u64 {
         let Some(Some(seconds)) = self.late.get(part) else { return 0 };

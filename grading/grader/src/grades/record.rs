@@ -28,7 +28,7 @@ pub struct GradingConditions {
     /// own Raft were retried with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub solved: Option<String>,
-    /// A hash of what else can change a result: the compiler, the memory limit and the released
+    /// A hash of what else can change a result: the compiler, the limits and the released
     /// solution's code.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub setup: String,
@@ -46,10 +46,19 @@ pub struct GradingConditions {
 }
 
 impl GradingConditions {
-    /// Returns whether a result under these conditions also holds under `other`. `setup` covers the
-    /// compiler, so it does not matter whether its version was recorded.
-    pub fn is_equivalent(&self, other: &GradingConditions) -> bool {
-        GradingConditions { compiler: other.compiler.clone(), ..self.clone() } == *other
+    /// Returns whether a result under these conditions also holds under `other`: they are the same,
+    /// or make cheating harder. `setup` covers the compiler, so its version need not be recorded.
+    pub fn covers(&self, other: &GradingConditions) -> bool {
+        let GradingConditions { compiler, sandbox, apart, .. } = other.clone();
+        self.strength() >= other.strength()
+            && GradingConditions { compiler, sandbox, apart, ..self.clone() } == *other
+    }
+
+    /// Ranks how hard it is to fake a result. Without a sandbox, even a separate judge is in reach.
+    pub(crate) fn strength(&self) -> impl Ord + use<> {
+        let sandbox =
+            ["chroot", "contained", "full"].iter().position(|level| *level == self.sandbox);
+        (sandbox.is_some(), self.apart, sandbox)
     }
 
     /// Returns the first difference that makes two students' grades incomparable.

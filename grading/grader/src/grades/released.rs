@@ -84,7 +84,8 @@ impl Releases {
         }
 
         // A version that has been replaced may still count through the ledger.
-        let mut results = Vec::from_iter(Ledger::load(store)?.into_results());
+        let mut results =
+            Vec::from_iter(Ledger::load(store)?.into_versions().flat_map(|version| version.parts));
         for student in store.students()? {
             results
                 .extend(store.versions(&student.id)?.into_iter().flat_map(|version| version.parts));

@@ -167,42 +167,30 @@ impl RunState {
         RunState { solved, removed_tests, names, ..RunState::default() }.save(store)
     }
 
-    /// Records the runs of several machines as the last one in `out`, so that the merged grades also
-    /// show when they are pending or stale.
-    pub(crate) fn merge(
-        machines: &[Store],
-        out: &Store,
-        solved: Option<String>,
-    ) -> Result<(), CliError> {
-        let mut old = RunState::load(out)?;
-        let mut merged = RunState { solved, names: old.names, ..RunState::default() };
+    /// Adds what several machines know about the class to `out`, so that the merged grades also show
+    /// when they are stale.
+    pub(crate) fn merge(machines: &[Store], out: &Store) -> Result<(), CliError> {
+        let mut merged = RunState::load(out)?;
+        merged.solved = out.released()?;
         let mut hashes = BTreeMap::new();
         for machine in machines {
             let state = RunState::load(machine)?;
+            merged.solved = merged.solved.max(machine.released()?);
             merged.inputs = state.inputs.locate(machine);
             merged.removed_tests.extend(state.removed_tests);
             merged.names.extend(state.names);
-            for (part, plan) in state.parts {
-                // Another machine may have seen a newer version than the one that was graded.
-                let seen = state.inputs.submissions.clone().into_iter();
-                hashes.extend(seen.filter(|(id, _)| plan.submissions.contains_key(id)));
-                merged
-                    .parts
-                    .entry(part)
-                    .or_insert(plan.clone())
-                    .submissions
-                    .extend(plan.submissions);
+            // Another machine may have seen a newer version than the one that was graded.
+            for (id, hash) in state.inputs.submissions {
+                if !hashes.contains_key(&id)
+                    || state.parts.values().any(|plan| plan.submissions.contains_key(&id))
+                {
+                    hashes.insert(id, hash);
+                }
             }
         }
         merged.inputs.submissions = hashes;
         merged.inputs.grades = out.path.canonicalize().ok();
-
-        // The other parts stay as they are.
-        old.parts.retain(|part, _| !merged.parts.contains_key(part));
-        old.unfinished.retain(|part| old.parts.contains_key(part));
-        merged.parts.extend(old.parts);
-        merged.unfinished = old.unfinished;
-        merged.removed_tests.extend(old.removed_tests);
+        merged.changes = Changes::default();
         merged.save(out)
     }
 

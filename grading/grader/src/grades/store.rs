@@ -9,6 +9,7 @@
 //! fingerprints.json      what each version has in each part, to find equal code
 //! released.json          when solutions were released, and which versions match them
 //! run.json               what the runs set out to grade, and which solutions are released
+//! rows.json              who handed in what and when, as the runs read it
 //! notes.json             how the runs interpreted their inputs
 //! *.csv, grades.json, *.html, reports/, staff-reports/    generated from the students' files
 //! ```
@@ -214,6 +215,16 @@ impl Store {
         std::fs::create_dir_all(&folder).map_err(|error| write_error(&folder, &error))?;
         labs::files::mirror(files, &folder)?;
         Ok(hash)
+    }
+
+    /// Adds the student files that another folder stores.
+    pub(crate) fn copy_files(&self, source: &Store) -> Result<(), CliError> {
+        for entry in std::fs::read_dir(source.path.join("taken")).into_iter().flatten().flatten() {
+            if entry.path().is_dir() {
+                self.save_files(&source.load_files(&entry.file_name().to_string_lossy())?)?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the hidden tests that have been published.

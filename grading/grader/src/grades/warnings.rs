@@ -19,9 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Points are shown with two decimals, so a smaller excess is a rounding error.
 const MAX_ROUNDING_ERROR: f64 = 0.005;
-/// The advice for a class whose times are missing or can be forged.
-const TIMES_FILE_HINT: &str =
-    "Save the platform's list of submission times as times.csv next to the submissions";
+/// The advice for a class whose times are missing.
+const TIMES_FILE_HINT: &str = "Import the download with --times and the platform's list of times, or save that list as \
+     times.csv next to submissions that were not imported";
 /// The stored cause of a test whose code does not compile.
 const COMPILE_ERROR: &str = "does not compile";
 
@@ -169,7 +169,7 @@ impl Gradebook {
         self.note_about(has_unknown_delay, |names| {
             format!(
                 "The platform marks submissions as late but does not say by how much, so `late = \
-                 \"{rule}\"` has no effect for {names}. {TIMES_FILE_HINT}, or deduct points with \
+                 \"{rule}\"` has no effect for {names}. {TIMES_FILE_HINT}. Or deduct points with \
                  `cargo grade adjust`."
             )
         })
@@ -192,7 +192,8 @@ impl Gradebook {
             notes.extend(self.note_about(has_time_source(Some(TimeSource::Commit)), |names| {
                 format!(
                     "The grades of {names} depend on commit dates, which students can set. \
-                     {TIMES_FILE_HINT} to use those instead."
+                     Run `cargo grade clone` right after each deadline, or add a list of times, such as \
+                     times.csv."
                 )
             }));
         }
@@ -354,8 +355,10 @@ impl RunState {
 
         let mut differences: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (part, result) in &row.student.parts {
-            if let Some(difference) =
-                self.conditions(part).and_then(|latest| latest.difference(&result.conditions))
+            if let Some(difference) = self
+                .conditions(part)
+                .filter(|latest| !result.conditions.covers(latest))
+                .and_then(|latest| latest.difference(&result.conditions))
             {
                 differences.entry(difference).or_default().push(part);
             }

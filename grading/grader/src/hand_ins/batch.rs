@@ -4,10 +4,11 @@ use super::derive::{Derived, HandIn};
 use super::table;
 use crate::intake::{Concern, Flag, Submission};
 use crate::people::{self, ClassList, MatchedClass, Nearest};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Parts that have the same rows.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Batch {
     /// The parts, in the order of the course.
     pub parts: Vec<String>,

@@ -5,7 +5,8 @@ use super::derive::{Derived, HandIn, Lists, derive};
 use super::imports::{self, Imports};
 use super::table::{self, Table, TableRow};
 use crate::intake::{
-    self, ClassContents, KnownNames, NoSubmissions, Reading, Submission, TimeSource, to_id,
+    self, ClassContents, Format, KnownNames, NoSubmissions, Reading, Scheme, Submission,
+    TimeSource, to_id,
 };
 use crate::people::{ClassList, Index, People};
 use anyhow::{Context, bail};
@@ -42,12 +43,19 @@ impl Class {
             );
         }
 
-        let loose = match intake::read(path, &reading) {
+        let mut loose = match intake::read(path, &reading) {
             Err(error) if table.is_some() && error.is::<NoSubmissions>() => {
                 ClassContents::default()
             }
             result => result?,
         };
+        if let Format::Named(scheme) = loose.format
+            && scheme != Scheme::Plain
+        {
+            loose
+                .notes
+                .insert(0, format!("The submissions were read as a download from {scheme:?}."));
+        }
         Ok(Class { path: path.to_owned(), loose, table, imports })
     }
 

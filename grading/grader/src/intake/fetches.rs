@@ -42,18 +42,16 @@ impl Fetches {
         }
     }
 
-    /// Combines the record of a submission's clone with the one that staff have `shared`.
-    pub(crate) fn of(
-        submission: &Submission,
-        shared: Option<Fetches>,
-    ) -> anyhow::Result<Option<Fetches>> {
-        if let Some(clone) = submission.folder()
-            && let Some(mut own) = read(&path_for(clone))?
-        {
-            own.merge(shared.unwrap_or_default());
-            return Ok(Some(own));
-        }
-        Ok(shared.map(|shared| Fetches { is_unconfirmed: true, ..shared }))
+    /// Reads the record of a submission's clone.
+    pub(crate) fn of(submission: &Submission) -> anyhow::Result<Option<Fetches>> {
+        submission.folder().map_or(Ok(None), |clone| read(&path_for(clone)))
+    }
+
+    /// Combines a clone's `own` record with the one that staff have `shared`.
+    pub(crate) fn combine(own: Option<Fetches>, shared: Option<Fetches>) -> Option<Fetches> {
+        let Some(mut own) = own else { return Some(Fetches { is_unconfirmed: true, ..shared? }) };
+        own.merge(shared.unwrap_or_default());
+        Some(own)
     }
 
     /// Adds these fetches to the record of a clone.

@@ -284,9 +284,9 @@ fn parse_names(
     let used = Format::Named(schemes.first().copied().unwrap_or(Scheme::Plain));
     if *requested != Format::Detect {
         ensure!(*requested == used, nothing_fits(&entries));
-    } else if let Some(scheme) = schemes.first() {
-        notes.push(format!("The submissions were read as a download from {scheme:?}."));
-    } else if let Some(entry) = entries.iter().find(|entry| has_platform_name(entry)) {
+    } else if schemes.is_empty()
+        && let Some(entry) = entries.iter().find(|entry| has_platform_name(entry))
+    {
         notes.push(format!(
             "Names such as {} were read as separate submissions, not as a platform's download.",
             names::display_name(&entry.name)

@@ -196,7 +196,7 @@ impl Submission {
         self.flags.extend(self.earlier.iter().flat_map(|upload| upload.flags.clone()));
         self.flags.extend(extracted.flags.clone());
         self.flags.extend(check_superseded(self, &extracted, student_files));
-        self.flags.extend(self.time_error.clone().map(Flag::version));
+        self.flags.extend(self.time_error.as_deref().map(Flag::maybe_later));
 
         let history = match History::on_disk(self) {
             // Ignore a repository that cannot be opened. The extraction has reported it.

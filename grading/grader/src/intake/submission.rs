@@ -10,12 +10,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A submission that has not been read yet.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Submission {
     /// A short ID such as `alice`. It is unique within the class, and safe to use as a file name on
     /// any system and as a shell word.
     pub id: String,
     /// The path. Inside an archive: the path of the archive, followed by the path within it.
+    #[serde(skip)]
     pub path: PathBuf,
     /// The submitters. There are several if the platform lists the members of a group.
     pub submitters: Vec<Identity>,
@@ -25,6 +26,7 @@ pub struct Submission {
     /// Where that time comes from.
     pub(super) time_source: TimeSource,
     /// The time as the platform wrote it, if that has no zone.
+    #[serde(skip)]
     pub(super) local_time: Option<DateTime>,
     /// Why the time in its name cannot be read, unless staff have given one.
     pub(super) time_error: Option<String>,
@@ -42,10 +44,12 @@ pub struct Submission {
     /// The platform's name for the submission, or for its last file.
     pub(crate) platform_name: String,
     /// The files and folders, in submission order where known.
+    #[serde(skip)]
     pub(super) pieces: Vec<Piece>,
     /// The revision that was handed in, if this is a repository; `None` for its last commit.
     pub commit: Option<String>,
     /// The other uploads of the same student or team, oldest first.
+    #[serde(skip)]
     pub earlier: Vec<Submission>,
     /// Whether it is from the table of submissions, which has all uploads that may count.
     pub is_listed: bool,
@@ -96,14 +100,14 @@ pub struct SubmissionTime {
 }
 
 /// Everything that a platform reports about one person: names, logins, email addresses and numbers.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// The identifiers, most specific first.
     pub identifiers: Vec<String>,
 }
 
 /// The platform whose naming scheme a submission follows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Platform {
     /// Canvas: "Download submissions".
     Canvas,

@@ -7,10 +7,11 @@ use super::person::Person;
 use super::{sharing, submitters};
 use crate::intake::{Flag, Identity, Platform, Submission};
 use crate::say::some_of;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The result of matching students to submissions.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MatchedClass {
     /// All students, in class list order.
     pub people: Vec<MatchedStudent>,
@@ -35,7 +36,7 @@ pub struct MatchedClass {
 }
 
 /// A student and their submission.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MatchedStudent {
     /// The student.
     pub person: Person,

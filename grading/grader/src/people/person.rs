@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A person in the class list.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Person {
     /// The person's course ID: the `id` column, falling back to their login, email address or name.
     pub id: String,
@@ -25,6 +25,8 @@ pub struct Person {
     /// The person's section; empty if none.
     pub section: String,
     /// The URL of the person's repository; empty if the list does not give one.
+    /// It may contain a password, so it is never stored.
+    #[serde(skip)]
     pub repository: String,
     /// The team that the person submits with. Empty if there is none, or if it is unclear which of
     /// several groups is the team.
@@ -98,7 +100,7 @@ impl Person {
 }
 
 /// More time for one student.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Extension {
     /// The lab or part; empty for all of them.
     pub scope: String,
@@ -107,7 +109,7 @@ pub struct Extension {
 }
 
 /// The length of an extension.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Length {
     /// Calendar days.
     Days(f64),

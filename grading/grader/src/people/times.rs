@@ -256,13 +256,16 @@ impl Times {
         let index = Index::new(&Vec::from_iter(students));
         let mut owners = Vec::from_iter(self.entries.iter().map(|entry| entry.owner(&index)));
 
-        // A name is enough only if no other entry claims the student.
+        // A name is enough only if no other entry claims the student, and half an address never is.
         let mut claims = vec![0; class.people.len()];
         for student in owners.iter().filter_map(|owner| owner.student()) {
             claims[student] += 1;
         }
-        for owner in &mut owners {
-            if matches!(*owner, Owner::ByName(student) if claims[student] > 1) {
+        for (entry, owner) in self.entries.iter().zip(&mut owners) {
+            if let Owner::ByName(student) = *owner
+                && (claims[student] > 1
+                    || entry.person.shares_only_login(&class.people[student].person))
+            {
                 *owner = Owner::Ambiguous;
             }
         }
@@ -329,7 +332,7 @@ impl Entry {
     /// Moodle writes `Participant 4711`, and puts the number into the name of the folder. It is not
     /// the student's ID.
     fn participant(&self) -> Option<u64> {
-        let words = ["Participant", "Teilnehmer/in"];
+        let words = ["Participante", "Participant", "Teilnehmer/in", "Deelnemer"];
         words.iter().find_map(|word| self.person.id.strip_prefix(word))?.trim().parse().ok()
     }
 

@@ -269,6 +269,16 @@ impl Kit {
         inputs
     }
 
+    /// Returns those of a submission's files that are compiled for a part, except unchanged stubs.
+    pub fn compiled_files(&self, part: &str, files: &Files) -> Files {
+        let list = &self.student_files;
+        // The service's labs share one program, which contains Raft too.
+        let is_service = !list.needs_only_raft(part) && list.project_of(part).is_none();
+        let mut compiled = if is_service { files.clone() } else { self.inputs_of(part, files) };
+        compiled.retain(|path, bytes| self.starter.get(path) != Some(bytes));
+        compiled
+    }
+
     /// Returns whether a part's solution is released, if `solved` is the last one that is.
     pub fn is_released(&self, lab: &str, solved: Option<&str>) -> bool {
         let released = solved.and_then(|last| self.student_files.up_to(last).ok());

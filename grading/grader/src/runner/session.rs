@@ -2,22 +2,12 @@
 //!
 //! The *kit* is the starter and the tests that submissions are graded against. `PreparedKit`
 //! builds it once. A `Session` then gives each thread a *workshop*, a folder in which it builds
-//! one submission after another, and stores each result in the grades folder as soon as it is
-//! known.
-//!
-//! A submission can have several versions. Besides the newest, a session grades the earlier
-//! *attempts* that may earn more because they were less late.
+//! one submission after another. `update` decides which tests to run, and stores their results.
 
-use crate::grades::candidates::{Candidates, Source};
-use crate::grades::choices::Choices;
-use crate::grades::decisions::Decisions;
-use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
-use crate::grades::ledger::Ledger;
-use crate::grades::record::{
-    GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
-};
-use crate::grades::released::Releases;
+use crate::grades::gradebook::RUBRIC_FILE;
+use crate::grades::record::{GradingConditions, Scoring, Status, Student, Test, TestResult};
 use crate::grades::store::{Store, hash};
+use crate::grades::versions::Record;
 use crate::intake::Submission;
 use crate::people::Rubric;
 use crate::runner::kit::Kit;
@@ -26,6 +16,7 @@ use crate::runner::prepared::{KitArtifacts, PartConditions};
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::submission::{Grader, SubmittedFiles};
 use crate::runner::time_budget::ReferenceTimes;
+use crate::runner::update::{StoredWork, Update};
 use crate::runner::workshop::{CourseLimits, Workshop};
 use crate::sandbox::{Level, Sandbox};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -33,6 +24,7 @@ use labs::error::CliError;
 use labs::run::default_jobs;
 use labs::upgrade::kit_record;
 use starter::course::secret;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Mutex;
@@ -75,42 +67,17 @@ impl Options {
 
 /// A submission to grade.
 pub enum Work {
-    /// A new submission. A part's results are reused if its conditions and the files that it
-    /// depends on are unchanged.
-    New(Submission),
-    /// The newest version of a stored submission. No results are reused.
-    Stored {
-        /// The version's files.
-        files: SubmittedFiles,
-        /// The parts to regrade.
-        parts: Vec<String>,
-    },
-    /// An earlier attempt. Its results do not replace the newest ones.
-    Earlier {
-        /// The attempt's files.
-        files: SubmittedFiles,
-        /// The parts to regrade.
-        parts: Vec<String>,
-    },
-    /// A version that still counts because the [ledger](crate::grades::keep) records it. Only the
-    /// ledger is updated.
-    Kept {
-        /// The version's files.
-        files: SubmittedFiles,
-        /// The parts to regrade.
-        parts: Vec<String>,
-        /// Results that are reused if they still hold.
-        cached: Vec<Student>,
-    },
+    /// A submission in the class folder.
+    New(Box<Submission>),
+    /// A version in the grades folder.
+    Stored(StoredWork),
 }
 
 impl Work {
     fn id(&self) -> &str {
         match self {
             Work::New(submission) => &submission.id,
-            Work::Stored { files, .. } | Work::Earlier { files, .. } | Work::Kept { files, .. } => {
-                &files.id
-            }
+            Work::Stored(work) => &work.id,
         }
     }
 }
@@ -133,22 +100,14 @@ pub struct PreparedKit {
     bar: ProgressBar,
 }
 
-/// A grading run.
-struct Session<'a> {
+/// A kit whose reference solution has passed on this machine.
+pub(super) struct Session {
     grader: Grader,
-    sandbox: Sandbox,
+    workshop: Workshop,
     /// The tests to run, in course order.
     tests: Vec<Test>,
-    store: &'a Store,
-    decisions: Decisions,
-    choices: Choices,
     /// The conditions under which each part is graded.
     conditions: BTreeMap<String, GradingConditions>,
-    rubric: Rubric,
-    members: Vec<Member>,
-    /// Held while a student's file is updated. Parts that were submitted at different times are
-    /// graded concurrently.
-    save_lock: Mutex<()>,
     bar: ProgressBar,
 }
 
@@ -208,12 +167,10 @@ impl PreparedKit {
         let released_raft = self.kit.released_raft(solved.as_deref()).unwrap_or_default();
         let released = self.kit.inputs_of(part, &released_raft);
 
-        let setup = format!(
-            "{} {} {}",
-            self.workshop.toolchain.description,
-            self.limits.memory,
-            hash(&released)
-        );
+        let CourseLimits { memory, idle_timeout, total_time, .. } = self.limits;
+        let compiler = &self.workshop.toolchain.description;
+        let setup =
+            format!("{compiler} {memory} {idle_timeout:?} {total_time:?} {}", hash(&released));
 
         GradingConditions {
             kit: self.kit.version.clone(),
@@ -227,50 +184,59 @@ impl PreparedKit {
         }
     }
 
-    /// Grades these submissions and stores their results.
+    /// Grades these submissions and stores their results. Returns what was read of the new ones.
     ///
     /// # Errors
     /// Returns an error if the kit or the machine is at fault.
-    pub fn grade(self, store: &Store, seeds: SeedsByPart, work: &[Work]) -> Result<(), CliError> {
-        let conditions =
-            self.parts.iter().map(|part| (part.clone(), self.conditions(part, &seeds))).collect();
-        let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar, .. } = self;
-        workshop.limits = limits;
-        hide_new_secret_tests(store, &kit)?;
+    pub fn grade(
+        self,
+        store: &Store,
+        seeds: SeedsByPart,
+        work: &[Work],
+    ) -> Result<BTreeMap<String, Record>, CliError> {
+        hide_new_secret_tests(store, &self.kit)?;
+        let jobs = self.options.jobs.map_or_else(default_jobs, NonZeroUsize::get);
+        let session = self.start(seeds)?;
 
-        let mut tests = artifacts.tests();
-        tests.retain(|test| parts.contains(&test.part));
-        let sandbox = workshop.sandbox.clone();
+        let kit = &session.grader.kit;
+        let update = Update::new(store, Some(kit), &session.tests, &session.conditions, &[])?;
+        update.add_reference(kit);
+        let records = session.grade_all(&update, work, jobs)?;
+        session.bar.finish_and_clear();
+        Ok(records)
+    }
+
+    /// Returns the tests of the parts to grade, in course order.
+    pub(crate) fn tests(&self) -> Vec<Test> {
+        let mut tests = self.artifacts.tests();
+        tests.retain(|test| self.parts.contains(&test.part));
+        tests
+    }
+
+    /// Returns the conditions of each part to grade.
+    pub(crate) fn all_conditions(
+        &self,
+        seeds: &SeedsByPart,
+    ) -> BTreeMap<String, GradingConditions> {
+        self.parts.iter().map(|part| (part.clone(), self.conditions(part, seeds))).collect()
+    }
+
+    /// Grades the reference solution.
+    pub(super) fn start(self, seeds: SeedsByPart) -> Result<Session, CliError> {
+        let conditions = self.all_conditions(&seeds);
+        let tests = self.tests();
+        let PreparedKit { kit, artifacts, limits, options, mut workshop, bar, .. } = self;
+        workshop.limits = limits;
         let grader =
             Grader { kit, artifacts, seeds, solved: options.solved, times: ReferenceTimes::new() };
 
-        let mut session = Session {
-            grader,
-            sandbox,
-            tests,
-            store,
-            decisions: Decisions::load(store)?,
-            choices: Choices::load(store)?,
-            conditions,
-            rubric: store.read_json(RUBRIC_FILE)?.unwrap_or_default(),
-            members: store.read_json(PEOPLE_FILE)?.unwrap_or_default(),
-            save_lock: Mutex::new(()),
-            bar,
-        };
-
-        session.grader.times = session.grade_reference(&workshop)?;
-        session.grade_all(
-            workshop,
-            work,
-            options.jobs.map_or_else(default_jobs, NonZeroUsize::get),
-        )?;
-
-        session.bar.finish_and_clear();
-        Ok(())
+        let mut session = Session { grader, workshop, tests, conditions, bar };
+        session.grader.times = session.grade_reference(&session.workshop)?;
+        Ok(session)
     }
 }
 
-impl Session<'_> {
+impl Session {
     /// Fails unless the reference passes every test on this machine, so that students do not lose
     /// points for problems with the kit or the machine. Returns each test's running time.
     fn grade_reference(&self, workshop: &Workshop) -> Result<ReferenceTimes, CliError> {
@@ -333,219 +299,82 @@ impl Session<'_> {
     /// Grades all submissions in parallel.
     fn grade_all(
         &self,
-        first_workshop: Workshop,
+        update: &Update<'_>,
         queue: &[Work],
         jobs: usize,
-    ) -> Result<(), CliError> {
+    ) -> Result<BTreeMap<String, Record>, CliError> {
         self.bar.set_position(0);
         self.bar.set_length((queue.len() * self.tests.len()) as u64);
 
         // Give each thread its own workshop, starting from a copy of the first one's build.
-        let mut workshops = vec![first_workshop];
+        let mut copies = Vec::new();
         for _ in 1..jobs.min(queue.len()) {
-            let mut workshop = Workshop::acquire(&self.grader.kit.root, &self.sandbox)?;
-            workshop.limits = workshops[0].limits;
-            workshop.copy_build_from(&workshops[0]);
-            workshops.push(workshop);
+            let mut workshop = Workshop::acquire(&self.grader.kit.root, &self.workshop.sandbox)?;
+            workshop.limits = self.workshop.limits;
+            workshop.copy_build_from(&self.workshop);
+            copies.push(workshop);
         }
 
         // Each thread takes submissions from the queue until it is empty or an error occurs.
         let remaining = Mutex::new(queue.iter());
-        let run_worker = |workshop: Workshop| -> Result<(), CliError> {
+        let run_worker = |workshop: &Workshop| -> Result<_, CliError> {
+            let mut records = BTreeMap::new();
             loop {
                 let next =
                     remaining.lock().expect("no thread panics while it holds the lock").next();
-                let Some(next) = next else { return Ok(()) };
-                self.grade_one(&workshop, next)?;
+                let Some(next) = next else { return Ok(records) };
+                if let Some(record) = self.grade_one(update, workshop, next)? {
+                    records.insert(next.id().to_owned(), record);
+                }
                 crate::say::log_graded(&self.bar, next.id());
             }
         };
 
         std::thread::scope(|scope| {
-            let threads: Vec<_> = workshops
-                .into_iter()
-                .map(|workshop| scope.spawn(|| run_worker(workshop)))
-                .collect();
-            let results =
-                threads.into_iter().map(|thread| thread.join().expect("grading does not panic"));
-            results.collect::<Result<Vec<()>, CliError>>()
-        })?;
-        Ok(())
-    }
-
-    /// Grades one entry of the queue, and stores its results.
-    fn grade_one(&self, workshop: &Workshop, work: &Work) -> Result<(), CliError> {
-        match work {
-            Work::New(submission) => self.grade_new(workshop, submission),
-            Work::Stored { files, parts } => {
-                self.save_newest(&self.grade_parts(workshop, files.clone(), parts, &[])?)
+            let workshops = copies.iter().chain([&self.workshop]);
+            let threads =
+                Vec::from_iter(workshops.map(|workshop| scope.spawn(|| run_worker(workshop))));
+            let mut records = BTreeMap::new();
+            for thread in threads {
+                records.extend(thread.join().expect("grading does not panic")?);
             }
-            Work::Earlier { files, parts } => {
-                let results = self.grade_parts(workshop, files.clone(), parts, &[])?;
-                let _save_guard =
-                    self.save_lock.lock().expect("no thread panics while it holds the lock");
-                self.update_attempts(&results)
-            }
-            Work::Kept { files, parts, cached } => {
-                let results = self.grade_parts(workshop, files.clone(), parts, cached)?;
-                let _save_guard = self.save_lock.lock();
-                Ledger::replace_results(self.store, &results)
-            }
-        }
-    }
-
-    /// Grades a downloaded submission: its newest version, and the earlier ones that may count.
-    fn grade_new(&self, workshop: &Workshop, submission: &Submission) -> Result<(), CliError> {
-        let newest_files = SubmittedFiles::extract(submission, &self.grader.kit);
-        let cached = [self.store.student(&newest_files.id)?.unwrap_or_default()];
-
-        // Where staff have chosen a commit for a part, grade that instead of the newest version.
-        let mut other_parts = Vec::new();
-        for part in self.conditions.keys().cloned() {
-            let Some(version) = self.choices.version(&submission.id, &part) else {
-                other_parts.push(part);
-                continue;
-            };
-            let chosen = SubmittedFiles::from_choice(self.store, &submission.id, version)?;
-            self.bar.inc_length(self.tests.len() as u64);
-            self.save_newest(&self.grade_parts(workshop, chosen, &[part], &cached)?)?;
-        }
-
-        // Store the attempts before the newest results, because the time of the previous newest
-        // version would otherwise be lost if the run were interrupted.
-        let newest = self.grade_parts(workshop, newest_files, &other_parts, &cached)?;
-        self.grade_attempts(workshop, submission, &newest)?;
-        self.save_newest(&newest)
-    }
-
-    /// Returns the results of these parts. Reuses those in `cached` that still hold.
-    fn grade_parts(
-        &self,
-        workshop: &Workshop,
-        mut submission: SubmittedFiles,
-        parts: &[String],
-        cached: &[Student],
-    ) -> Result<Student, CliError> {
-        let files = self.store.save_files(&submission.files)?;
-        let mut student = Student { id: submission.id.clone(), ..Student::default() };
-
-        // Reuse the results that running the tests would only repeat.
-        for (part, result) in cached.iter().flat_map(|cached| &cached.parts) {
-            if parts.contains(part) && self.still_holds(part, result, &submission) {
-                let notes = submission.notes.clone();
-                let reused = PartResult { files: files.clone(), notes, ..result.clone() };
-                student.parts.insert(part.clone(), reused);
-            }
-        }
-
-        // Run the tests of the remaining parts.
-        let mut tests: Vec<&Test> = self.tests.iter().collect();
-        tests.retain(|test| parts.contains(&test.part) && !student.parts.contains_key(&test.part));
-        self.bar.inc((self.tests.len() - tests.len()) as u64);
-        if tests.is_empty() {
-            return Ok(student);
-        }
-        self.bar.set_message(submission.id.clone());
-        submission.approved_parts =
-            self.decisions.approved_parts(&submission.id, parts.iter(), &files, &submission.notes);
-        let results = self.grader.grade(workshop, &tests, &submission, |_| self.bar.inc(1))?;
-
-        // Group the new results by part.
-        for part_tests in tests.chunk_by(|previous, next| previous.part == next.part) {
-            let part = &part_tests[0].part;
-            let mut part_results = results.clone();
-            part_results.retain(|result| part_tests.iter().any(|test| test.name == result.test));
-            let result = PartResult {
-                conditions: self.conditions[part].clone(),
-                files: files.clone(),
-                notes: submission.notes.clone(),
-                results: part_results,
-                ceiling: None,
-            };
-            student.parts.insert(part.clone(), result);
-        }
-        Ok(student)
-    }
-
-    /// Returns whether an earlier `result` of a part is still valid for this submission, so that
-    /// the tests need not run again.
-    fn still_holds(&self, part: &str, result: &PartResult, submission: &SubmittedFiles) -> bool {
-        // Ungraded tests are retried, because the machine's problem may have been temporary.
-        if result.has_ungraded_tests() || !result.conditions.is_equivalent(&self.conditions[part]) {
-            return false;
-        }
-        if submission.review_reason.is_some() && result.notes != submission.notes {
-            return false;
-        }
-        let Ok(graded_files) = self.store.load_files(&result.files) else { return false };
-        if graded_files == submission.files {
-            return true;
-        }
-
-        // If the tests ran, only the files that the part depends on matter. A failure without a
-        // seed is a compile error, whose cause can be in any file.
-        let kit = &self.grader.kit;
-        let has_run =
-            result.results.iter().all(|test| test.status == Status::Passed || test.seed.is_some());
-        has_run && kit.inputs_of(part, &graded_files) == kit.inputs_of(part, &submission.files)
-    }
-
-    /// Stores the newest version's results in the student's file and in the matching attempts.
-    fn save_newest(&self, new: &Student) -> Result<(), CliError> {
-        let _save_guard = self.save_lock.lock().expect("no thread panics while it holds the lock");
-        self.update_attempts(new)?;
-        if new.parts.is_empty() {
-            return Ok(());
-        }
-
-        let mut student = self.store.student(&new.id)?.unwrap_or_default();
-        student.id.clone_from(&new.id);
-        student.parts.extend(new.parts.clone());
-        self.store.save(&student)
-    }
-
-    /// Replaces the results of every stored attempt with the same files, but not its notes. The
-    /// caller must hold `save_lock`.
-    fn update_attempts(&self, new: &Student) -> Result<(), CliError> {
-        let mut attempts = self.store.attempts(&new.id)?;
-        for (part, stored) in attempts.iter_mut().flat_map(|attempt| &mut attempt.results.parts) {
-            if let Some(result) = new.parts.get(part)
-                && result.files == stored.files
-            {
-                *stored = PartResult { notes: stored.notes.clone(), ..result.clone() };
-            }
-        }
-        self.store.save_attempts(&new.id, &attempts)
-    }
-
-    /// Grades the versions that may count instead of the newest.
-    fn grade_attempts(
-        &self,
-        workshop: &Workshop,
-        submission: &Submission,
-        newest: &Student,
-    ) -> Result<(), CliError> {
-        let kit = &self.grader.kit;
-        let mut releases = Releases::load(self.store)?;
-        releases.add(&kit.student_files, self.grader.solved.as_deref());
-        let candidates = Candidates {
-            store: self.store,
-            rubric: &self.rubric,
-            members: &self.members,
-            student_files: &kit.student_files,
-            released: &Vec::from_iter(releases.parts().cloned()),
-            is_solution: &|part, files| kit.is_solution(part, files),
-        };
-
-        candidates.update_attempts(submission, newest, &|source, parts, cached| {
-            let id = &submission.id;
-            let files = match source {
-                Source::Stored(result) => SubmittedFiles::from_stored(self.store, id, result)?,
-                Source::Read(files) => SubmittedFiles::new(id, *files, kit),
-            };
-            self.bar.inc_length(self.tests.len() as u64);
-            self.grade_parts(workshop, files, parts, cached)
+            Ok(records)
         })
+    }
+
+    fn grade_one(
+        &self,
+        update: &Update<'_>,
+        workshop: &Workshop,
+        work: &Work,
+    ) -> Result<Option<Record>, CliError> {
+        // The bar expects each test once. Earlier versions need more, and known results fewer.
+        let expected = Cell::new(self.tests.len());
+        let tester = |files: &SubmittedFiles, tests: &[&Test]| {
+            self.bar.inc_length(tests.len().saturating_sub(expected.get()) as u64);
+            expected.set(expected.get().saturating_sub(tests.len()));
+            self.bar.set_message(files.id.clone());
+            self.grader.grade(workshop, tests, files, |_| self.bar.inc(1))
+        };
+        let record = match work {
+            Work::New(submission) => {
+                Some(update.grade_new(submission, &self.grader.kit, &tester)?)
+            }
+            Work::Stored(work) => update.grade_stored(work, &tester).map(|()| None)?,
+        };
+        self.bar.inc(expected.get() as u64);
+        Ok(record)
+    }
+
+    /// Runs some tests on one version.
+    pub(super) fn test(
+        &self,
+        files: &SubmittedFiles,
+        tests: &[&Test],
+    ) -> Result<Vec<TestResult>, CliError> {
+        self.bar.inc_length(tests.len() as u64);
+        self.bar.set_message(format!("{}: a version that no machine has tested", files.id));
+        self.grader.grade(&self.workshop, tests, files, |_| self.bar.inc(1))
     }
 }
 

@@ -8,9 +8,7 @@
 //! A file that fails that check is *held* for review: the tests that need it are not graded until
 //! staff *approve* the part.
 
-use crate::grades::choices::ChosenVersion;
-use crate::grades::record::{PartResult, Seeds, Status, Test, TestResult};
-use crate::grades::store::Store;
+use crate::grades::record::{Seeds, Status, Test, TestResult};
 use crate::intake::{self, ExtractedFiles, Submission};
 use crate::runner::cores::CoresProcess;
 use crate::runner::kit::Kit;
@@ -60,46 +58,6 @@ impl SubmittedFiles {
             intake::extract_with_sources(submission, &kit.student_files),
             kit,
         )
-    }
-
-    /// Returns the files that a result was graded from.
-    ///
-    /// # Errors
-    /// Returns an error if they cannot be read.
-    pub fn from_stored(
-        store: &Store,
-        id: &str,
-        result: &PartResult,
-    ) -> Result<SubmittedFiles, CliError> {
-        let files = store.load_intact_files(&result.files)?;
-        let notes = result.notes.clone();
-        // If a submission was held because a file could not be read, its notes contain the reason.
-        // The stored copy still lacks that file.
-        let reason = result.results.first().and_then(|test| test.reason.clone());
-        let review_reason = reason.filter(|reason| files.is_empty() || notes.contains(reason));
-
-        Ok(SubmittedFiles {
-            id: id.to_owned(),
-            files,
-            notes,
-            review_reason,
-            ..SubmittedFiles::default()
-        })
-    }
-
-    /// Returns the files of a commit that staff have chosen.
-    pub(crate) fn from_choice(
-        store: &Store,
-        id: &str,
-        version: &ChosenVersion,
-    ) -> Result<SubmittedFiles, CliError> {
-        let files = store.load_intact_files(&version.files)?;
-        Ok(SubmittedFiles {
-            id: id.to_owned(),
-            files,
-            notes: version.notes.clone(),
-            ..SubmittedFiles::default()
-        })
     }
 
     /// Wraps the files extracted from one version of a submission, and adds notes about those that

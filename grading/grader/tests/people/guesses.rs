@@ -167,6 +167,9 @@ fn nobody_gets_another_students_time() {
         assert_note(&notes, note);
     }
 
+    let other_domain = "email,time\nli@cs.edu,#1";
+    assert_eq!(days("id,email\n1,li@math.edu", other_domain, folders("1")).0, [0]);
+
     // Moodle's number also gives a time to a folder whose name is not in the class list.
     let times = "identifier,email,time\nParticipant 70,al@x.edu,#9";
     assert_eq!(days(list, times, vec![from(Platform::Moodle, &["Annie", "70"])]).0, [9]);

@@ -6,7 +6,7 @@ mod update;
 use crate::cli::ImportArguments;
 use crate::commands::class::{CLASS_LIST, RUBRIC, TIMES};
 use crate::grades::lock::Lock;
-use crate::grades::questions::quote;
+use crate::grades::questions::{path_option, quote};
 use crate::grades::store::hash;
 use crate::hand_ins::imports::{self, Imported, Imports};
 use crate::hand_ins::table::{self, Table};
@@ -68,7 +68,12 @@ fn import(kit: &Kit, parts: &[String], arguments: &ImportArguments) -> anyhow::R
     };
     let contents = intake::read(download, &Reading { format, ..Reading::default() })?;
     let derived = hand_ins::derive(contents.submissions, lists);
-    say!("Read {} by {}. Uploads: {}.", download.display(), contents.format, derived.rows.len());
+    say!(
+        "Uploads in {}, read with {}: {}.",
+        download.display(),
+        contents.format,
+        derived.rows.len()
+    );
     for note in [contents.notes, derived.notes.shown, derived.notes.details].concat() {
         note!("{note}");
     }
@@ -203,11 +208,8 @@ fn report(parts: &[String], lists: Lists<'_>, arguments: &ImportArguments) -> an
     }
 
     let mut command = format!("cargo grade run {}", quote(&arguments.class.to_string_lossy()));
-    for (option, path) in [("people", &arguments.people), ("rubric", &arguments.rubric)] {
-        command.extend(
-            path.iter().map(|path| format!(" --{option} {}", quote(&path.to_string_lossy()))),
-        );
-    }
+    command += &path_option("--people", arguments.people.as_deref());
+    command += &path_option("--rubric", arguments.rubric.as_deref());
     say!(
         "Next, run `{command} --part {}`. With --dry-run, it only lists the rows.",
         arguments.part.join(" --part ")

@@ -152,6 +152,7 @@ fn grade_reference(prepared_kit: PreparedKit, config: &BundleConfig) -> Result<(
     let store = Store::create(folder.path())?;
     prepared_kit
         .grade(&store, SeedsByPart::reuse(config.parts.clone()), &[])
+        .map(drop)
         .map_err(|error| CliError { message: format!("no bundle was written: {error}"), ..error })
 }
 

@@ -22,6 +22,7 @@ pub(super) fn check(machines: &[Folder], out: &Folder) -> anyhow::Result<()> {
         check_part(part, machines, out)?;
     }
     check_rules(machines, out)?;
+    warn_about_lists(machines);
     check_same_class(machines, out, &owners)
 }
 
@@ -148,4 +149,20 @@ fn check_same_class(machines: &[Folder], out: &Folder, owners: &Owners<'_>) -> a
         );
     }
     Ok(())
+}
+
+/// Warns if a list changed between the machines' runs, because one may have missed an extension.
+fn warn_about_lists(machines: &[Folder]) {
+    let Some((first, others)) = machines.split_first() else { return };
+    for (path, hash) in &first.state.inputs.lists {
+        let differs =
+            |other: &&Folder| other.state.inputs.lists.get(path).is_some_and(|own| own != hash);
+        if let Some(other) = others.iter().find(differs) {
+            note!(
+                "{first} and {other} were graded with different versions of {}. Run all machines \
+                 again with the current one",
+                path.display()
+            );
+        }
+    }
 }

@@ -34,10 +34,6 @@ impl Folder {
         })
     }
 
-    pub(super) fn has_member(&self, id: &str) -> bool {
-        self.members.iter().any(|member| member.id == id)
-    }
-
     /// Returns the parts that have results.
     pub(super) fn parts(&self) -> BTreeSet<&String> {
         self.students.values().flat_map(|student| student.parts.keys()).collect()

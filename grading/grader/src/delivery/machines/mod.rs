@@ -5,8 +5,8 @@
 //! independently, for example by a scheduler or CI system.
 
 mod checks;
+mod earlier_kits;
 mod folder;
-mod members;
 mod merge;
 
 pub use merge::merge;

@@ -1,0 +1,71 @@
+//! `rows.json`: the rows that runs have read, so that a merge can grade them without the class folder.
+
+use crate::grades::gradebook::Gradebook;
+use crate::grades::record::{GradingConditions, Test};
+use crate::grades::run_state::RunState;
+use crate::grades::store::Store;
+use crate::grades::versions::Record;
+use crate::hand_ins::Batch;
+use crate::people::Rubric;
+use jiff::Timestamp;
+use labs::error::CliError;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+const FILE: &str = "rows.json";
+
+/// What one run has read for some parts.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Reading {
+    /// When the run started.
+    pub(crate) time: Timestamp,
+    pub(crate) rubric: Rubric,
+    pub(crate) conditions: BTreeMap<String, GradingConditions>,
+    pub(crate) tests: Vec<Test>,
+    /// The whole class, even on a machine that grades only some of it.
+    pub(crate) batch: Batch,
+    /// The submissions that were graded, by ID.
+    pub(crate) records: BTreeMap<String, Record>,
+}
+
+impl Reading {
+    /// Returns the readings that still matter, oldest first.
+    pub(crate) fn load(store: &Store) -> Result<Vec<Reading>, CliError> {
+        Ok(store.read_json(FILE)?.unwrap_or_default())
+    }
+
+    /// Returns whether an earlier reading of the same parts has nothing to add to this one.
+    pub(crate) fn supersedes(&self, earlier: &Reading) -> bool {
+        self.batch.matches.is_complete
+            || earlier.batch.hashes.keys().all(|id| self.batch.hashes.contains_key(id))
+    }
+
+    /// Records whose submission counts, and that the results for these `hashes` are pending.
+    pub(crate) fn begin(
+        &self,
+        store: &Store,
+        hashes: &BTreeMap<String, String>,
+    ) -> Result<(), CliError> {
+        let mut state = RunState::load(store)?;
+        for (part, conditions) in &self.conditions {
+            state.plan(part, conditions.clone(), &self.tests, hashes);
+        }
+        state.save(store)?;
+        let Batch { parts, submissions, matches, .. } = &self.batch;
+        Gradebook::save_class(store, &self.rubric, matches, submissions, parts)
+    }
+
+    /// Stores this as the latest reading of its parts.
+    pub(crate) fn save(self, store: &Store) -> Result<(), CliError> {
+        let mut readings = Reading::load(store)?;
+        for old in readings.iter_mut().filter(|old| self.supersedes(old)) {
+            old.batch.parts.retain(|part| !self.batch.parts.contains(part));
+        }
+        readings.retain(|old| !old.batch.parts.is_empty());
+        readings.push(self);
+        store.write(
+            &store.path.join(FILE),
+            &serde_json::to_vec(&readings).map_err(CliError::failed)?,
+        )
+    }
+}

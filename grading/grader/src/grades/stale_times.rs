@@ -1,0 +1,53 @@
+//! Notices a list of times that was left in the class folder when the submissions were replaced.
+
+use crate::grades::attempts::Attempt;
+use crate::grades::member::{Member, PEOPLE_FILE};
+use crate::grades::store::Store;
+use crate::hand_ins::Batch;
+use crate::intake::{Flag, TimeSource};
+use labs::error::CliError;
+use std::collections::BTreeSet;
+
+/// Flags the submissions whose listed time an earlier run has seen with other files.
+pub(crate) fn add_flags(batch: &mut Batch, store: &Store) -> Result<(), CliError> {
+    let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
+    let mut is_stale = false;
+    for submission in batch.submissions.iter_mut().filter(|submission| !submission.is_listed) {
+        let Some(listed) = submission.submitted().filter(|time| time.source == TimeSource::List)
+        else {
+            continue;
+        };
+        // The students' earlier work may have had other IDs.
+        let mut ids = BTreeSet::from([&submission.id]);
+        for student in &batch.matches.people {
+            if student.submission.as_ref() == Some(&submission.id) {
+                let records = members.iter().filter(|member| member.id == student.person.id);
+                ids.extend(records.flat_map(Member::submissions));
+            }
+        }
+        let mut attempts = Vec::new();
+        for id in ids {
+            attempts.extend(store.attempts(id)?.into_iter().filter(|old| old.submitted == listed));
+        }
+
+        // The files that had this time first are not in doubt. Later ones are stored with the flag.
+        let flag = Flag::reused_time(listed.time);
+        let is_original = |old: &Attempt| {
+            old.first_result().map(|result| &result.files) == batch.hashes.get(&submission.id)
+                && !old.flags.contains(&flag)
+        };
+        if !attempts.is_empty() && !attempts.iter().any(is_original) {
+            submission.flags.retain(|known| *known != flag);
+            submission.flags.push(flag);
+            is_stale = true;
+        }
+    }
+
+    for submission in &mut batch.submissions {
+        if is_stale && submission.submitted_at.is_none() && submission.flags.is_empty() {
+            let message = "The list of times lacks this upload, and may be out of date.";
+            submission.flags.push(Flag::maybe_later(message));
+        }
+    }
+    Ok(())
+}

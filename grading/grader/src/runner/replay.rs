@@ -1,0 +1,161 @@
+//! Repeats recorded runs in another grades folder, with the results that they have found.
+//!
+//! That folder may need a result that no machine could know about, such as that of a commit which
+//! staff have chosen. Only those tests run here.
+
+use crate::grades::gradebook::Gradebook;
+use crate::grades::readings::Reading;
+use crate::grades::record::{Status, Test, TestResult};
+use crate::grades::run_state::RunState;
+use crate::grades::stale_times;
+use crate::grades::store::Store;
+use crate::grades::versions::Versions;
+use crate::runner::kit::Kit;
+use crate::runner::seeds::SeedsByPart;
+use crate::runner::session::{Options, PreparedKit, Session};
+use crate::runner::submission::SubmittedFiles;
+use crate::runner::update::{Update, stale_kept_work};
+use crate::runner::workshop::CourseLimits;
+use anyhow::{Context, ensure};
+use labs::error::CliError;
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
+
+/// Applies the readings of these `machines` to `store`, in the order in which they were made.
+pub(crate) fn replay(
+    mut readings: Vec<Reading>,
+    machines: &[Store],
+    store: &Store,
+    kit: Option<&Kit>,
+) -> Result<(), CliError> {
+    let parts = BTreeSet::from_iter(readings.iter().flat_map(|own| own.batch.parts.clone()));
+    // What the folder has read since then comes after them, so the order of merges does not matter.
+    let start = readings.iter().map(|reading| reading.time).min().unwrap_or_default();
+    readings.splice(..0, Reading::load(store)?.into_iter().filter(|own| own.time > start));
+    readings.sort_by_key(|reading| reading.time);
+
+    let mut state = RunState::load(store)?;
+    state.unfinished.extend(parts.clone());
+    state.save(store)?;
+
+    let parts = Vec::from_iter(parts);
+    let are_together = |left: &String, right: &String| {
+        readings.iter().all(|own| own.batch.parts.contains(left) == own.batch.parts.contains(right))
+    };
+    let mut combined =
+        Vec::from_iter(parts.chunk_by(are_together).flat_map(|parts| combine(&readings, parts)));
+    combined.sort_by_key(|reading| reading.time);
+    for mut reading in combined {
+        // The results of earlier parts may still contain secret tests that have been removed.
+        reading.rubric.dropped.extend(&state.removed_tests - &reading.rubric.secret);
+        apply(reading, machines, store, kit)?;
+    }
+
+    // A later run of other parts has the current class list and rules.
+    if let Some(Reading { rubric, batch, .. }) = readings.last()
+        && batch.parts.iter().all(|part| !parts.contains(part))
+    {
+        Gradebook::save_class(store, rubric, &batch.matches, &batch.submissions, &[])?;
+    }
+    RunState::finish(store, &parts)
+}
+
+/// Returns the readings of these parts that no later one supersedes, each for the whole class.
+fn combine(readings: &[Reading], parts: &[String]) -> Vec<Reading> {
+    let readings =
+        Vec::from_iter(readings.iter().filter(|own| own.batch.parts.contains(&parts[0])));
+    let mut combined = Vec::new();
+    for (position, &view) in readings.iter().enumerate() {
+        if readings[position + 1..].iter().any(|later| later.supersedes(view)) {
+            continue;
+        }
+        let mut reading = view.clone();
+        reading.batch.parts = parts.to_vec();
+        reading.conditions.clone_from(&readings[readings.len() - 1].conditions);
+        reading.conditions.retain(|part, _| parts.contains(part));
+
+        // A submission may have changed between the machines' runs. Take it as it was graded.
+        for submission in &mut reading.batch.submissions {
+            let id = submission.id.clone();
+            let Some(source) = readings.iter().rfind(|own| own.records.contains_key(&id)) else {
+                continue;
+            };
+            if let Some(graded) = source.batch.submissions.iter().find(|own| own.id == id) {
+                submission.clone_from(graded);
+            }
+            reading.batch.hashes.insert(id.clone(), source.records[&id].newest.files.clone());
+            reading.records.insert(id.clone(), source.records[&id].clone());
+        }
+        combined.push(reading);
+    }
+    combined
+}
+
+/// Does what a run does once it has read the class folder.
+fn apply(
+    mut reading: Reading,
+    machines: &[Store],
+    store: &Store,
+    kit: Option<&Kit>,
+) -> Result<(), CliError> {
+    for submission in &mut reading.batch.submissions {
+        if let Some(record) = reading.records.get(&submission.id)
+            && let Some(fetches) = record.all_fetches(&submission.id, store)?
+            && let Some(mut head) = record.timeline.commits.first().cloned()
+        {
+            fetches.correct(&mut head.version);
+            submission.set_time(head.version.time, head.version.source);
+        }
+    }
+    stale_times::add_flags(&mut reading.batch, store)?;
+    reading.begin(store, &reading.batch.hashes)?;
+
+    let session = LazyCell::new(|| start_session(&reading, store, kit));
+    let tester = |files: &SubmittedFiles, tests: &[&Test]| match &*session {
+        Ok(session) => session.test(files, tests),
+        Err(error) => {
+            let reason = format!(
+                "No machine has tested this version, and the merge could not: {error:#}. Staff can \
+                 test it with `cargo grade run` on one of the machines."
+            );
+            Ok(tests
+                .iter()
+                .map(|test| TestResult::not_passed(test, Status::NotGraded, &reason))
+                .collect())
+        }
+    };
+    let update = Update::new(store, kit, &reading.tests, &reading.conditions, machines)?;
+    for submission in &reading.batch.submissions {
+        let Some(record) = reading.records.get(&submission.id) else { continue };
+        store.copy_attempts(machines, &submission.id, &reading.batch.parts)?;
+        update.grade_submission(submission, &Versions::recorded(record.clone()), &tester)?;
+    }
+    if let Some(kit) = kit {
+        kit.compare_with_releases(store)?;
+    }
+    for work in stale_kept_work(&Gradebook::load(store)?) {
+        update.grade_stored(&work, &tester)?;
+    }
+    reading.clone().save(store)
+}
+
+/// Prepares this machine to run tests, if it can do so under the conditions of a reading.
+fn start_session(reading: &Reading, store: &Store, kit: Option<&Kit>) -> anyhow::Result<Session> {
+    let kit = kit.context("it was not started in a checkout of the course")?;
+    let conditions = &reading.conditions;
+    ensure!(conditions.values().all(|own| own.kit == kit.version), "it has another kit");
+
+    let solved = conditions.values().filter_map(|own| own.solved.clone()).max();
+    let options = Options { parts: reading.batch.parts.clone(), solved, ..Options::default() };
+    let mut prepared = PreparedKit::new(kit.clone(), options)?;
+    prepared.restrict_tests(&store.students()?);
+    prepared.limits = CourseLimits::from_rubric(&reading.rubric);
+    let seeds = SeedsByPart::reuse(Vec::from_iter(
+        conditions.iter().map(|(part, own)| (part.clone(), own.seeds)),
+    ));
+    ensure!(
+        conditions.iter().all(|(part, own)| prepared.conditions(part, &seeds).covers(own)),
+        "its compiler or sandbox differs from theirs"
+    );
+    Ok(prepared.start(seeds)?)
+}

@@ -1,0 +1,126 @@
+//! Tests of sharing results between students, runs and machines.
+
+use crate::course::{Course, REFERENCE, runs_of};
+
+const CLASS: &str = "id\nana\nbo\n";
+
+/// Creates a course in which both students have this code.
+fn with_code(code: &str) -> Course {
+    let course = Course::new(CLASS);
+    course.write("class/ana/election.rs", code);
+    course.write("class/bo/election.rs", code);
+    course
+}
+
+fn hand_in(course: &Course, day: u8, code: &str) {
+    course.write("class/ana/election.rs", code);
+    course.write("class/times.csv", &format!("id,time\nana,2020-10-{day:02} 12:00\n"));
+}
+
+fn run_machine(course: &Course, name: &str) {
+    course.grade(&format!("run ./class --part lab2a --shard 1/1 --out ./{name}"));
+}
+
+fn merge(course: &Course, name: &str) -> String {
+    course.grade(&format!("merge ./{name} --out ./grades"))
+}
+
+#[test]
+fn equal_files_are_tested_once() {
+    let course = with_code("+++ shared");
+    // Lab 2 does not compile this file.
+    course.write("class/bo/kvclient/src/clerk.rs", "// A clerk.");
+    assert_eq!(course.run("--part lab2a --jobs 2"), "ana 3, bo 3");
+    assert_eq!(runs_of("shared"), 1);
+    course.run("--part lab2a --part lab1");
+    assert_eq!(runs_of("shared"), 3);
+    let page = course.read("grades/reports/bo.html");
+    assert!(page.split(|ch: char| !ch.is_alphabetic()).all(|word| word != "ana"));
+}
+
+#[test]
+fn a_copy_of_the_reference_has_its_results() {
+    assert_eq!(with_code(REFERENCE).run("--part lab2a"), "ana 10, bo 10");
+}
+
+#[test]
+fn a_weaker_run_never_replaces_a_stronger_one() {
+    let course = with_code("+ strength");
+    for (options, runs, is_apart) in [("", 1, false), ("--apart", 2, true), ("", 2, true)] {
+        course.run(&format!("--part lab1 {options}"));
+        let grades = course.read("grades/grades.json");
+        assert_eq!((runs_of("strength"), grades.contains("\"apart\": true")), (runs, is_apart));
+        assert!(!grades.contains("caveats"), "{grades}");
+    }
+    course.grade("run ./class --part lab1 --shard 1/1 --out ./weak");
+    merge(&course, "weak");
+    assert!(!course.read("grades/grades.json").contains("\"apart\": false"));
+}
+
+#[test]
+fn a_prevented_result_is_tried_again() {
+    let course = Course::new(CLASS);
+    hand_in(&course, 1, "+++ fault");
+    for totals in ["ana 2?, bo 0", "ana 3, bo 0", "ana 3, bo 0"] {
+        run_machine(&course, "one");
+        assert_eq!(merge(&course, "one"), totals);
+    }
+    assert_eq!(runs_of("fault"), 2);
+}
+
+#[test]
+fn different_verdicts_wait_for_a_decision_about_each_student() {
+    let course = with_code("+++ flaky");
+    assert_eq!(course.run("--part lab2a"), "ana 3, bo 3");
+    run_machine(&course, "one");
+    assert_eq!(merge(&course, "one"), "ana 2?, bo 2?");
+    assert_eq!(course.run("--part lab2a"), "ana 2?, bo 2?");
+    assert_eq!(course.grade("settle ana grade --grades ./grades"), "ana 3, bo 2?");
+    assert_eq!(merge(&course, "one"), "ana 3, bo 2?");
+}
+
+#[test]
+fn the_order_of_merges_does_not_matter() {
+    for (early_code, totals) in [("+++++++++", "ana 9, bo 0"), ("+", "ana 7, bo 0")] {
+        for order in [["early", "late", "early"], ["late", "early", "late"]] {
+            let course = Course::new(CLASS);
+            hand_in(&course, 1, early_code);
+            run_machine(&course, "early");
+            hand_in(&course, 4, "++++++++++");
+            run_machine(&course, "late");
+            std::fs::remove_dir_all(course.path("class")).expect("it exists");
+            assert_eq!(order.map(|name| merge(&course, name))[1..], [totals; 2], "{order:?}");
+        }
+    }
+}
+
+#[test]
+fn a_merge_tests_only_what_no_machine_could_know() {
+    let course = Course::new(CLASS);
+    hand_in(&course, 1, "+++++++++ replaced");
+    course.run("--part lab2a");
+    hand_in(&course, 4, "++++++++++ current");
+    course.edit("class/rubric.toml", "zone", "seeds = 3\nzone");
+    run_machine(&course, "one");
+    for _ in 0..2 {
+        assert_eq!(merge(&course, "one"), "ana 9, bo 0");
+        assert_eq!((runs_of("replaced"), runs_of("current")), (2, 1));
+    }
+}
+
+#[test]
+fn no_merge_undoes_a_decision() {
+    let course = Course::new(CLASS);
+    hand_in(&course, 4, "++++++++++");
+    run_machine(&course, "one");
+    course.grade("adjust ana lab2a +1 --why mistake --grades ./one");
+    assert_eq!(merge(&course, "one"), "ana 8, bo 0");
+
+    course.write("grades/adjustments.toml", "");
+    course.grade("choose ana lab2a --time 2020-10-02T12:00 --grades ./grades");
+    hand_in(&course, 6, "+");
+    run_machine(&course, "two");
+    for name in ["one", "two"] {
+        assert_eq!(merge(&course, name), "ana 9, bo 0");
+    }
+}
