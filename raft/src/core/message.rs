@@ -41,6 +41,7 @@ pub enum Input {
         /// The proposal ID, which is returned with the answer.
         id: u64,
         /// The command.
+        #[serde(with = "serde_bytes")]
         command: Vec<u8>,
     },
     /// The service requests a linearizable read.
@@ -59,6 +60,7 @@ pub enum Input {
         /// The last index that the snapshot covers.
         index: Index,
         /// The service's state, opaque to Raft.
+        #[serde(with = "serde_bytes")]
         data: Vec<u8>,
     },
     /// A sync has completed, and this state is durable.
@@ -127,6 +129,7 @@ pub enum Effect {
         /// The command's term.
         term: Term,
         /// The command.
+        #[serde(with = "serde_bytes")]
         command: Vec<u8>,
     },
     /// Deliver a snapshot to the service. It replaces all state up to its index.

@@ -32,8 +32,8 @@ use labrpc::{decode, encode};
 use monitors::kv::Unanswered;
 use monitors::raft::Deliveries;
 use raft::core::{
-    Change, Config, ConfigError, Durability, Effect, Entry, Hard, Log, MESSAGE_BYTES, Membership,
-    Rep, Req, Saved, Server, Snap, UnsafeMode, VoteArgs, VoteReply, Write, reserved,
+    Change, Config, ConfigError, Durability, Effect, Entry, Hard, Input, Log, MESSAGE_BYTES,
+    Membership, Rep, Req, Saved, Server, Snap, UnsafeMode, VoteArgs, VoteReply, Write, reserved,
 };
 use raft::release::Release;
 use raft::storage::{self, Storage};
@@ -58,6 +58,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("wrong_hints_are_the_followers_fault", hints::wrong_hints_are_the_followers_fault),
         ("messages_are_bounded", messages_are_bounded),
         ("the_disk_format_is_stable", the_disk_format_is_stable),
+        ("payloads_are_encoded_as_lists", payloads_are_encoded_as_lists),
         ("simple_and_joint_quorums", simple_and_joint_quorums),
         ("configuration_equality_compares_sets", configuration_equality_compares_sets),
         ("invalid_configurations_are_rejected", invalid_configurations_are_rejected),
@@ -178,6 +179,36 @@ fn the_disk_format_is_stable() -> anyhow::Result<()> {
         "servers and nodes have the same encoding"
     );
     ensure!(decode::<Server>(&encode(&Node::Net)).is_err(), "the network was decoded as a server");
+    Ok(())
+}
+
+/// Saved scripts contain encoded inputs, so `serde_bytes` must not change how a `Vec<u8>` looks.
+fn payloads_are_encoded_as_lists() -> anyhow::Result<()> {
+    for length in [0, 1, 127, 128, 20_000] {
+        let bytes = Vec::from_iter((0..=u8::MAX).rev().cycle().take(length));
+        let messages = (
+            Input::Propose { id: 7, command: bytes.clone() },
+            Input::Snapshot { index: 8, data: bytes.clone() },
+            Effect::Apply { index: 9, term: 2, command: bytes.clone() },
+        );
+
+        // Each message starts with the number of its variant.
+        let binary = encode(&(([3u8, 7], &bytes), ([6u8, 8], &bytes), ([7u8, 9, 2], &bytes)));
+        ensure!(encode(&messages) == binary, "{length} bytes are encoded differently");
+        ensure!(
+            decode(&binary).as_ref() == Ok(&messages),
+            "{length} bytes are decoded differently"
+        );
+
+        let json = serde_json::json!([
+            { "Propose": { "id": 7, "command": bytes } },
+            { "Snapshot": { "index": 8, "data": bytes } },
+            { "Apply": { "index": 9, "term": 2, "command": bytes } },
+        ]);
+        ensure!(serde_json::to_value(&messages)? == json, "the JSON of {length} bytes differs");
+        let parsed: (Input, Input, Effect) = serde_json::from_str(&json.to_string())?;
+        ensure!(parsed == messages, "the JSON of {length} bytes is parsed differently");
+    }
     Ok(())
 }
 
