@@ -348,7 +348,7 @@ fn every_crate_of_the_kit_has_its_own_profile() {
 }
 
 /// Returns the dependencies of the selected packages, with their features.
-fn cargo_tree(edges: &str, selection: &[&str]) -> BTreeSet<String> {
+fn cargo_tree(workspace: &Path, edges: &str, selection: &[&str]) -> BTreeSet<String> {
     let tree = cargo::command()
         .args([
             "tree",
@@ -361,7 +361,7 @@ fn cargo_tree(edges: &str, selection: &[&str]) -> BTreeSet<String> {
             "{p} with {f}",
         ])
         .args(selection)
-        .current_dir(root())
+        .current_dir(workspace)
         .output()
         .expect("cargo is installed");
     assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
@@ -376,14 +376,14 @@ fn production_servers_do_not_contain_the_simulation() {
         |line: &String| line.starts_with("labrpc-interpose ") || line.starts_with("labrpc-sim ");
     for package in ["raftlab-kvserver", "raftlab-kv", "raft"] {
         assert_no_problems(
-            cargo_tree("normal", &["--package", package])
+            cargo_tree(root(), "normal", &["--package", package])
                 .into_iter()
                 .filter(is_simulation)
                 .collect(),
         );
     }
     assert!(
-        cargo_tree("normal", &["--package", "scenario"]).iter().any(is_simulation),
+        cargo_tree(root(), "normal", &["--package", "scenario"]).iter().any(is_simulation),
         "the names are up to date"
     );
 }
@@ -393,22 +393,37 @@ fn production_servers_do_not_contain_the_simulation() {
 /// workspace's dependency list.
 #[test]
 fn all_commands_share_dependency_builds() {
-    let workspace_tree = cargo_tree("normal,build,dev", &[]);
-    let differences_of = |package: &&str| {
-        cargo_tree("normal,build,dev", &["--package", package])
-            .into_iter()
-            .filter(|line| !workspace_tree.contains(line))
-    };
-    assert_no_problems(
-        ["raft", "kvserver", "scenario", "labs"].iter().flat_map(differences_of).collect(),
-    );
+    assert_shared_builds(root(), &[]);
+}
+
+/// A starter lacks most dev-dependencies, and the features that they enable. The grader builds in
+/// one too.
+#[test]
+fn all_commands_share_dependency_builds_in_a_starter() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let files = starter::generate(root(), &starter::Handout::default())?;
+    labs::files::write(&files, folder.path())?;
+    assert_shared_builds(folder.path(), &["--workspace"]);
+    Ok(())
+}
+
+/// The packages that students and the grader select.
+const SELECTED_PACKAGES: [&str; 8] =
+    ["raft", "raft-explore", "raft-external", "kvserver", "lab0a", "lab0b", "scenario", "labs"];
+
+/// Fails if a crate's features depend on whether Cargo selects one package or `all`.
+fn assert_shared_builds(workspace: &Path, all: &[&str]) {
+    let whole_tree = cargo_tree(workspace, "normal,build,dev", all);
+    let mut problems = Vec::new();
+    for package in SELECTED_PACKAGES {
+        let tree = cargo_tree(workspace, "normal,build,dev", &["--package", package]);
+        problems
+            .extend(tree.difference(&whole_tree).map(|line| format!("{package} builds {line}")));
+    }
+
     // The cargo aliases and lab 5 build programs without the dev-dependencies.
-    assert_no_problems(
-        cargo_tree("normal,build", &[])
-            .into_iter()
-            .filter(|line| !workspace_tree.contains(line))
-            .collect(),
-    );
+    problems.extend(cargo_tree(workspace, "normal,build", all).difference(&whole_tree).cloned());
+    assert_no_problems(problems);
 }
 
 #[test]

@@ -40,8 +40,9 @@ pub fn main() -> ExitCode {
 
     #[cfg(feature = "external")]
     raft_external::install();
-    #[cfg(not(feature = "external"))]
-    if let Some(command) = scenario::external::command() {
+    if let Some(command) = scenario::external::command()
+        && !scenario::external::is_active()
+    {
         eprintln!(
             "error: cannot test the core `{command}`: this program was built for Rust only. Add \
              `--features {}`, or use `cargo labs`",

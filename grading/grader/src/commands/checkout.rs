@@ -14,7 +14,7 @@ use crate::runner::cargo_config::CargoConfig;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
 use crate::runner::toolchain::Toolchain;
-use crate::runner::workshop::{Product, SERVICE, Workshop};
+use crate::runner::workshop::{JUDGE, Product, SERVICE, Workshop};
 use crate::sandbox::Sandbox;
 use anyhow::Context;
 use labs::error::CliError;
@@ -46,6 +46,11 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     if !KitArtifacts::is_built(&kit, &parts) {
         note!("building the kit first");
         KitArtifacts::for_parts(&kit, &workshop(&kit)?, &parts)?;
+    }
+    let has_python_judge = KitArtifacts::judge_path(&kit, Product::PythonJudge).is_file();
+    if code.files.contains_key(PYTHON_CORE) && !has_python_judge {
+        note!("building the tests for Python first");
+        KitArtifacts::python_judge(&kit, &workshop(&kit)?)?;
     }
 
     let mut files = files_to_reproduce(&code)?;
@@ -173,7 +178,9 @@ fn configure(kit: &Kit, folder: &Path, profile: &str, target: &Path) -> Result<(
         folder.canonicalize().with_context(|| format!("cannot find {}", folder.display()))?;
     let user_config = CargoConfig::load(&folder)?;
     let toolchain = Toolchain::find(&kit.root)?;
-    locked::configure(&mut config, &user_config, toolchain.host(), &KitArtifacts::judge_path(kit))?;
+    let judge = if folder.join(PYTHON_CORE).is_file() { Product::PythonJudge } else { JUDGE };
+    let judge = KitArtifacts::judge_path(kit, judge);
+    locked::configure(&mut config, &user_config, toolchain.host(), &judge)?;
 
     let text =
         format!("# This is a student's code. Its programs run in the grader's sandbox.\n{config}");

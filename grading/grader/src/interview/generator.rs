@@ -9,6 +9,7 @@ use crate::commands::{checkout, locked};
 use crate::grades::record::Status;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
+use crate::runner::workshop::JUDGE;
 use anyhow::{Context, anyhow};
 use labs::error::CliError;
 use labs::files;
@@ -155,7 +156,7 @@ impl QuizGenerator<'_> {
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.tools()?.checkout).stdin(Stdio::null());
         command.env("CARGO_BUILD_WARNINGS", "warn").env_remove(scenario::external::COMMAND_VAR);
-        command.envs(locked::variables(&KitArtifacts::judge_path(self.kit))?);
+        command.envs(locked::variables(&KitArtifacts::judge_path(self.kit, JUDGE))?);
         let output =
             command.output().with_context(|| format!("cannot start {}", program.display()))?;
         let result =

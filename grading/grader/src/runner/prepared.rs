@@ -18,13 +18,16 @@ use labs::error::CliError;
 use labs::targets::Binary;
 use scenario::line::Listed;
 use serde::{Deserialize, Serialize};
+use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 /// The directory for these files, relative to the course root.
 const KITS_DIR: &str = "target/grade/kits";
 const JUDGE_FILE: &str = "judge";
 /// The file name of the service's judge, which is in the same folder as lab 2's.
 const SERVICE_JUDGE_FILE: &str = "service-judge";
+const PYTHON_JUDGE_FILE: &str = "python-judge";
 
 /// The conditions under which a part was graded.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -77,10 +80,26 @@ pub struct KitArtifacts {
 }
 
 impl KitArtifacts {
-    /// Returns the path to the lab 2 judge. The file exists once this kit has graded a part of
-    /// lab 2 or 4.
-    pub fn judge_path(kit: &Kit) -> PathBuf {
-        kit.root.join(KITS_DIR).join(&kit.version).join(JUDGE_FILE)
+    /// Returns the path to a judge. The file exists once this kit has graded a part with it.
+    pub fn judge_path(kit: &Kit, judge: Product<'_>) -> PathBuf {
+        judge_file(&kit.root.join(KITS_DIR).join(&kit.version), judge)
+    }
+
+    /// Returns the judge for a core in Python. Many courses never need it, so the first call
+    /// builds it.
+    ///
+    /// # Errors
+    /// See [`KitArtifacts::load_or_build`].
+    pub fn python_judge(kit: &Kit, workshop: &Workshop) -> Result<Binary, CliError> {
+        // Other threads wait for the build instead of repeating it.
+        static BUILDING: Mutex<()> = Mutex::new(());
+        let _guard = BUILDING.lock();
+
+        let folder = kit.root.join(KITS_DIR).join(&kit.version);
+        if built_tests(&folder, Product::PythonJudge).is_none() {
+            build(kit, workshop, &folder, Product::PythonJudge)?;
+        }
+        Ok(Binary::at(judge_file(&folder, Product::PythonJudge), folder))
     }
 
     /// Returns this kit's build artifacts for all parts, building them in the workshop if necessary.
@@ -149,10 +168,10 @@ impl KitArtifacts {
     pub fn judge_for(&self, product: Product<'_>) -> Binary {
         match product {
             // Clear the variable that names an external Raft program. If the instructor has set it,
-            // the judge would test that program instead of the student's.
+            // the judge would refuse to start.
             Product::Cores => self.judge.with_variable(scenario::external::COMMAND_VAR, ""),
             Product::Tests(_) => self.service_judge.clone(),
-            Product::Project(_) => {
+            Product::Project(_) | Product::PythonJudge => {
                 let folder = self.judge.directory();
                 Binary::at(judge_file(folder, product), folder.to_owned())
             }
@@ -224,6 +243,7 @@ pub fn judges_of_parts<'a>(kit: &'a Kit, parts: &[String]) -> Vec<Product<'a>> {
 pub(crate) fn judge_file(folder: &Path, judge: Product<'_>) -> PathBuf {
     match judge {
         Product::Project(package) => folder.join(format!("project-{package}")),
+        Product::PythonJudge => folder.join(PYTHON_JUDGE_FILE),
         _ if judge == JUDGE => folder.join(JUDGE_FILE),
         _ => folder.join(SERVICE_JUDGE_FILE),
     }
@@ -250,9 +270,18 @@ fn build(
     let path = judge_file(folder, judge);
     let context = || format!("cannot write {}", folder.display());
     std::fs::create_dir_all(folder).with_context(context)?;
+
+    // The tasks of a job array share this folder, and one of them may already be running the judge.
+    let lock = File::create(folder.join("lock")).with_context(context)?;
+    fs4::FileExt::lock(&lock).with_context(context)?;
+    if let Some(tests) = built_tests(folder, judge) {
+        return Ok(tests);
+    }
+
     let mut tests = Vec::new();
     for binary in programs {
-        tests.extend(binary.list()?);
+        // The judge for Rust refuses to start if the instructor has set this variable.
+        tests.extend(binary.with_variable(scenario::external::COMMAND_VAR, "").list()?);
         binary.copy_to(&path)?;
     }
     let text = serde_json::to_vec(&tests).map_err(CliError::failed)?;

@@ -297,7 +297,8 @@ impl Grader {
 
         for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
             let seeds = self.seeds.for_part(&tests[0].part);
-            let judge = python::judge(&self.artifacts.judge, &command, seeds);
+            let judge = KitArtifacts::python_judge(&self.kit, workshop)?;
+            let judge = python::judge(&judge, &command, seeds);
             let timeout = workshop.limits.idle_timeout * PYTHON_TIME_FACTOR;
             test_runner::run(&judge, tests, seeds, timeout, budget, |result| {
                 on_result(TestResult { apart: result.status == Status::Failed, ..result });

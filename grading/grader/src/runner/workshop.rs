@@ -138,9 +138,11 @@ pub enum Product<'a> {
     Tests(&'static [&'static str]),
     /// The program that runs each server's core in its own process.
     Cores,
+    /// The lab 2 judge for a core in Python.
+    PythonJudge,
 }
 
-/// The lab 2 judge. It is built once and run for every submission, so it is optimized.
+/// The lab 2 judge for a core in Rust.
 pub const JUDGE: Product<'static> = Product::Tests(&["raft"]);
 /// The program that contains the tests for labs 1, 3, 5 and 6 together with the student's service.
 /// Built from the starter, it is their judge.
@@ -148,37 +150,36 @@ pub const SERVICE: Product<'static> = Product::Tests(&["kvserver"]);
 
 impl<'a> Product<'a> {
     fn subcommand(self) -> &'static str {
-        if self == Product::Cores { "build" } else { "test" }
+        match self {
+            Product::Cores | Product::PythonJudge => "build",
+            Product::Project(_) | Product::Tests(_) => "test",
+        }
     }
 
     /// Returns Cargo's options that select the programs.
     fn selection(self) -> Vec<&'a str> {
         let packages = match self {
             Product::Cores => return vec!["--package", "raft-explore", "--example", "cores"],
+            Product::PythonJudge => {
+                return vec!["--package", "raft-external", "--example", "judge"];
+            }
             Product::Project(package) => vec![package],
             Product::Tests(packages) => packages.to_vec(),
         };
         let packages = packages.into_iter().flat_map(|name| ["--package", name]);
-        let mut options =
-            Vec::from_iter(["--no-run", "--test", "labs"].into_iter().chain(packages));
-        if self == JUDGE {
-            options.extend(["--features", scenario::external::FEATURE]);
-        }
-        options
+        ["--no-run", "--test", "labs"].into_iter().chain(packages).collect()
     }
+}
 
-    /// Returns the profile settings that differ from the starter's.
-    fn settings(self) -> Vec<String> {
-        let mut settings = vec!["incremental=false".to_owned()];
-        settings.extend(OPTIMIZED_PACKAGES.map(|name| format!("package.{name}.opt-level=2")));
-        if self != JUDGE {
-            for setting in ["incremental=true", "codegen-units=256"] {
-                settings
-                    .extend(INCREMENTAL_PACKAGES.map(|name| format!("package.{name}.{setting}")));
-            }
-        }
-        settings
+/// Returns the profile settings that differ from the starter's. They are the same for all products,
+/// which therefore share the builds of their dependencies.
+fn profile_settings() -> Vec<String> {
+    let mut settings = vec!["incremental=false".to_owned()];
+    settings.extend(OPTIMIZED_PACKAGES.map(|name| format!("package.{name}.opt-level=2")));
+    for setting in ["incremental=true", "codegen-units=256"] {
+        settings.extend(INCREMENTAL_PACKAGES.map(|name| format!("package.{name}.{setting}")));
     }
+    settings
 }
 
 impl Workshop {
@@ -382,7 +383,7 @@ impl Workshop {
                 self.cargo(product.subcommand(), time.saturating_sub(started_at.elapsed()));
             command.args(product.selection()).args(["--message-format=json", "--quiet"]);
             command.args(
-                product.settings().iter().map(|setting| format!("--config=profile.dev.{setting}")),
+                profile_settings().iter().map(|setting| format!("--config=profile.dev.{setting}")),
             );
 
             let output = command.output().context("cannot start the sandbox for the compiler")?;

@@ -123,6 +123,8 @@ fn prepare(root: &Path, config: &BundleConfig) -> Result<ExitCode, CliError> {
     };
     let artifacts = KitArtifacts::for_parts(&kit, &workshop, &parts)?;
     if parts.iter().any(|part| kit.student_files.needs_only_raft(part)) {
+        // Any student may submit Python, and the platform's time limit leaves no room for this build.
+        KitArtifacts::python_judge(&kit, &workshop)?;
         workshop.build_starter(&kit, Product::Cores)?;
     }
     let tests = artifacts.listed_tests.iter().filter(|test| parts.contains(&test.part));
