@@ -10,8 +10,12 @@ mod repository;
 mod repository_formats;
 #[allow(dead_code, reason = "shared with the other test program")]
 mod support;
+mod terms;
 
 fn main() -> std::process::ExitCode {
+    if let Some(code) = terms::serve() {
+        return code;
+    }
     let mut tests = testkit::tests![
         candidates::a_dry_run_counts_a_backdated_commit_at_the_fetch,
         candidates::the_points_of_a_backdated_commit_wait_for_a_decision,
@@ -53,6 +57,7 @@ fn main() -> std::process::ExitCode {
         repository_formats::a_missing_tree_is_not_taken_for_missing_files,
         repository_formats::lfs_files_are_found_by_their_hash,
         repository_formats::a_missing_lfs_file_costs_no_points,
+        terms::totals_are_right_or_staff_are_asked,
     ];
 
     #[cfg(unix)]
