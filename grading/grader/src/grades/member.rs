@@ -337,7 +337,14 @@ fn flags_for(
             }
             Concern::Lateness { other } => {
                 let is_in_doubt = match other {
-                    Some(_) => days(*other) != days(time),
+                    // Even with an extension, the course's deadline selects a candidate.
+                    Some(other) => {
+                        days(Some(*other)) != days(time)
+                            || timing.is_some_and(|timing| {
+                                let cutoff = timing.deadline + rubric.grace;
+                                time.is_some_and(|time| time <= cutoff) && cutoff < *other
+                            })
+                    }
                     None => {
                         timing.is_some_and(|timing| time.is_none_or(|time| time <= timing.deadline))
                     }

@@ -69,6 +69,7 @@ impl Batch {
         for submission in &mut self.submissions {
             let Some(others) = common.get(&submission.id) else { continue };
             for other in all.iter().filter(|other| others.contains(&other.id)) {
+                submission.flags.extend(doubt_about_order(other, submission));
                 submission.earlier.extend(other.clone().into_uploads());
             }
             submission.earlier.sort_by_key(|upload| upload.submitted_at);
@@ -112,6 +113,17 @@ impl Batch {
             }
         }
     }
+}
+
+/// Returns a flag if another source dates a teammate's upload after the one that counts as the last.
+fn doubt_about_order(teammates: &Submission, last: &Submission) -> Option<Flag> {
+    let mut doubts = teammates.flags.iter();
+    let doubt = doubts.find(
+        |flag| matches!(flag.concern, Concern::Lateness { other } if other > last.submitted_at),
+    )?;
+    let message =
+        format!("`{}` may be the team's last upload. {}", teammates.platform_name, doubt.message);
+    Some(Flag::new(message, Concern::Version))
 }
 
 /// Returns the last of a student's uploads, with the others.
