@@ -93,6 +93,11 @@ pub fn write(store: &Store) -> Result<Gradebook, CliError> {
 
     let mut gradebook = Gradebook::load(store)?;
     Ledger::record(store, &gradebook.rows)?;
+    // Recording the late days can free a kept part. Show only what the next command will see.
+    if gradebook.rows.iter().any(|row| !row.kept.is_empty()) {
+        gradebook = Gradebook::load(store)?;
+        Ledger::record(store, &gradebook.rows)?;
+    }
     if gradebook.rows.iter().any(|row| !gradebook.questions(row).is_empty()) {
         gradebook.term = Some(Term::load(store)?.into());
     }
