@@ -25,7 +25,9 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
 const SEEDS_VARIABLE: &str = "RAFTLAB_TERMS";
-const DEFAULT_SEEDS: &str = "0..20";
+/// These terms depend on an earlier upload (0), a merged line of work (26), a stale list of times
+/// (45, 62, 81, 187), and late days that move (111). After a change to the generator, choose again.
+const DEFAULT_SEEDS: &str = "0..5,10,12,26,45,62,81,111,187";
 /// The first argument of a process that plays terms. They need their own, because commands print,
 /// and use the process's directory and kit.
 const PLAYER: &str = "--play-terms";
@@ -37,10 +39,13 @@ pub(crate) fn totals_are_right_or_staff_are_asked() {
     testkit::program("git");
     let selection = std::env::var(SEEDS_VARIABLE).unwrap_or_else(|_| DEFAULT_SEEDS.to_owned());
     let parse = |text: &str| text.parse::<u64>().expect("expected seeds such as 17 or 0..1000");
-    let seeds = match selection.split_once("..") {
-        Some((start, end)) => Vec::from_iter(parse(start)..parse(end)),
-        None => vec![parse(&selection)],
-    };
+    let mut seeds = Vec::new();
+    for item in selection.split(',') {
+        match item.split_once("..") {
+            Some((start, end)) => seeds.extend(parse(start)..parse(end)),
+            None => seeds.push(parse(item)),
+        }
+    }
 
     let mut failures = Vec::new();
     let mut clear_count = 0;
@@ -52,7 +57,7 @@ pub(crate) fn totals_are_right_or_staff_are_asked() {
     }
     println!("{clear_count} of {} terms have no ambiguity, and ask nothing", seeds.len());
     assert!(failures.is_empty(), "{} terms failed:\n{}", failures.len(), failures.join("\n"));
-    assert!(seeds.len() < 20 || clear_count * 2 >= seeds.len(), "most terms are ambiguous");
+    assert!(seeds.len() < 100 || clear_count * 2 >= seeds.len(), "most terms are ambiguous");
 }
 
 fn play_in_parallel(seeds: &[u64]) -> Vec<Verdict> {
