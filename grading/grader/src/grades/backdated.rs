@@ -8,7 +8,7 @@ use crate::grades::choices::Choices;
 use crate::grades::record::format_points;
 use crate::grades::row::Row;
 use crate::grades::store::Store;
-use crate::intake::{Concern, Fetches, Flag, History, Submission};
+use crate::intake::{Concern, Fetches, Flag, History, Submission, TimeSource};
 use crate::people::format_time;
 use labs::error::CliError;
 use labs::student_files::StudentFiles;
@@ -61,6 +61,22 @@ pub fn correct_time(
     {
         fetches.correct(&mut newest);
         submission.set_time(newest.time, newest.source);
+    }
+
+    // A list's time cannot be before a fetch that lacked the commit, whatever that commit's date.
+    if let Some(listed) = submission.submitted()
+        && listed.source == TimeSource::List
+        && !submission.is_listed
+        && let Some(fetches) = store.fetches(submission)?
+        && let Some(Ok(history)) = History::on_disk(submission)
+        && let Ok(newest) = history.resolve("HEAD")
+        && let Some(fetch) = fetches.missing_at(&newest)
+        && listed.time < fetch
+    {
+        submission
+            .flags
+            .retain(|flag| flag.concern != Concern::Lateness { other: Some(newest.time) });
+        submission.flags.push(Flag::other_time(listed.time, fetch, "The record of fetches"));
     }
     Ok(())
 }

@@ -221,10 +221,8 @@ impl Row {
             flags.retain(|flag| match flag.concern {
                 Concern::Untimed if !is_earlier_work => late.contains_key(part),
                 Concern::Solution(_) => late.contains_key(part) || !is_earlier_work,
-                // The other time can also take points away, or let the newest work count.
-                Concern::Lateness { .. } => {
-                    points.points + points.ungraded > 0.0 || is_earlier_work
-                }
+                // The other time can also take points away, or let another version count.
+                Concern::Lateness { .. } => true,
                 _ if flag.is_about_missing_work() && !self.student.parts.contains_key(part) => true,
                 _ => late.contains_key(part) || points.points < points.max,
             });

@@ -76,7 +76,7 @@ impl History {
     }
 
     /// Opens the history of a submission that is itself a repository; `None` if it is not one.
-    fn on_disk(submission: &Submission) -> Option<Result<History, RepositoryError>> {
+    pub(crate) fn on_disk(submission: &Submission) -> Option<Result<History, RepositoryError>> {
         let history =
             |repository| History { repository, submission: submission.clone(), _copy: None };
         Some(Repository::of(submission)?.map(history))

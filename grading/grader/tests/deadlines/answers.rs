@@ -118,7 +118,7 @@ fn only_flags_that_can_change_points_are_asked_and_they_stay_dismissed() {
     for (flag, time, passed, total) in [
         (flag(Concern::Lateness { other: None }), ON_TIME, 5, Some(20.0)),
         (flag(Concern::Lateness { other: None }), LATE, 5, None),
-        (lateness(LATE), ON_TIME, 0, None),
+        (lateness(LATE), ON_TIME, 0, Some(0.0)),
         (lateness("2020-10-03 18:00"), LATE, 5, None),
         (flag(Concern::Untimed), LATE, 5, Some(16.0)),
         (flag(Concern::Untimed), ON_TIME, 3, None),
