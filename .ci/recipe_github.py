@@ -97,7 +97,7 @@ def main() -> None:
             expanded = yaml.safe_load(workflow.replace("${{ matrix.shard }}", str(shard)))
             for step in expanded["jobs"][name]["steps"]:
                 run_step(step)
-    shell('grep votes-twice "$GITHUB_STEP_SUMMARY"; git cat-file -e origin/main:class/.fetches')
+    shell('grep reference "$GITHUB_STEP_SUMMARY"; git cat-file -e origin/main:class/.fetches')
 
     # Continue as the instructor.
     check_out()
