@@ -476,8 +476,8 @@ fn read_rows(
     arguments: &RunArguments,
 ) -> anyhow::Result<Vec<Batch>> {
     if class.loose.submissions.is_empty() && lists.times.take().is_some() {
-        let problem = "the list of times is not used: all submissions are imported. Pass it to \
-                       `cargo grade import` with --times, together with its download";
+        let problem = "the list of times is not used: all submissions are imported. Pass each \
+                       download's own list to `cargo grade import` with --times";
         anyhow::ensure!(arguments.times.is_none(), problem);
         class.loose.notes.push(problem.to_owned());
     }

@@ -345,7 +345,11 @@ fn candidates(
     }
 
     let mut versions = Vec::new();
-    for due in parts.iter().filter_map(|part| Deadlines::new(rubric, team, &submission.id, part)) {
+    for part in parts {
+        let Some(due) = Deadlines::new(rubric, team, &submission.id, part) else { continue };
+        if let Some(flag) = due.check_lines(part, &timeline, newest, &|_| false) {
+            note!("{}, {part}: {}", submission.id, flag.message);
+        }
         versions.extend(due.candidates(&timeline, newest, &|_| false));
     }
     versions.sort_by_key(|version| (version.time, version.commit.clone()));

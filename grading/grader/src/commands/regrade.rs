@@ -3,6 +3,7 @@
 
 use crate::grades::equal_parts::EqualParts;
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
+use crate::grades::readings::Regraded;
 use crate::grades::record::is_selected;
 use crate::grades::record::{Seeds, Student};
 use crate::grades::run_state::RunState;
@@ -14,6 +15,7 @@ use crate::runner::seeds::SeedsByPart;
 use crate::runner::session::{Options, PreparedKit, Work};
 use crate::runner::update::{Role, StoredWork, stale_kept_work};
 use crate::runner::workshop::CourseLimits;
+use jiff::Timestamp;
 use labs::error::CliError;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -104,8 +106,20 @@ impl Regrade {
         let mut prepared_kit = PreparedKit::new(kit.clone(), options)?;
         prepared_kit.restrict_tests(&self.previous_results);
         prepared_kit.limits = limits;
-        prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)?;
-        Ok(())
+        let seeds = SeedsByPart::reuse(self.seeds);
+        let conditions = prepared_kit.all_conditions(&seeds);
+        prepared_kit.grade(destination, seeds, &self.work)?;
+
+        let mut files: BTreeMap<String, BTreeMap<_, _>> = BTreeMap::new();
+        for work in self.work {
+            if let Work::Stored(StoredWork { id, version, parts, role: Role::Newest }) = work {
+                files
+                    .entry(id)
+                    .or_default()
+                    .extend(parts.into_iter().map(|part| (part, version.files.clone())));
+            }
+        }
+        Regraded { time: Timestamp::now(), conditions, files }.save(destination)
     }
 }
 

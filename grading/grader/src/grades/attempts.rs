@@ -24,6 +24,10 @@ pub struct Attempt {
 }
 
 impl Attempt {
+    pub(super) fn has_same_files(&self, other: &Attempt) -> bool {
+        self.first_result().map(|own| &own.files) == other.first_result().map(|own| &own.files)
+    }
+
     /// Returns the results of the first part, which identify the attempt's files.
     pub(super) fn first_result(&self) -> Option<&PartResult> {
         self.results.parts.values().next()
@@ -62,7 +66,9 @@ impl Store {
             for mut new in source.attempts(id)? {
                 new.results.parts.retain(|part, _| parts.contains(part));
                 if !new.results.parts.is_empty()
-                    && attempts.iter().all(|old| old.submitted != new.submitted)
+                    && attempts
+                        .iter()
+                        .all(|old| old.submitted != new.submitted || !old.has_same_files(&new))
                 {
                     attempts.push(new);
                 }

@@ -215,17 +215,12 @@ fn is_same(attempt: &SubmissionTime, version: &SubmissionTime) -> bool {
     attempt.time == version.time && (attempt.commit.is_none() || attempt.commit == version.commit)
 }
 
-fn has_same_files(left: &Attempt, right: &Attempt) -> bool {
-    left.first_result().map(|result| &result.files)
-        == right.first_result().map(|result| &result.files)
-}
-
 /// Returns whether a stored attempt is an earlier version of the newest, with a time that is as
 /// reliable.
 fn is_earlier(stored: &Attempt, newest: &Attempt) -> bool {
     // If staff change the list of times but not the files, they correct the stored time.
     let sources = [stored.submitted.source, newest.submitted.source];
-    let is_corrected = sources.contains(&TimeSource::List) && has_same_files(stored, newest);
+    let is_corrected = sources.contains(&TimeSource::List) && stored.has_same_files(newest);
     competes(&stored.submitted, &newest.submitted) && stored.missing_at.is_none() && !is_corrected
 }
 
@@ -233,5 +228,5 @@ fn is_earlier(stored: &Attempt, newest: &Attempt) -> bool {
 fn is_later_upload(stored: &Attempt, newest: &Attempt) -> bool {
     stored.submitted.time > newest.submitted.time
         && !stored.submitted.source.is_repository()
-        && !has_same_files(stored, newest)
+        && !stored.has_same_files(newest)
 }

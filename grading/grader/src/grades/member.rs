@@ -331,7 +331,7 @@ fn flags_for(
     let mut about_times = Vec::new();
     for flag in &submission.flags {
         match &flag.concern {
-            Concern::Version => flags.push(flag.clone()),
+            Concern::Version | Concern::Team => flags.push(flag.clone()),
             Concern::Untimed if days(time) > 0 || submission.marked_late => {
                 flags.push(flag.clone())
             }

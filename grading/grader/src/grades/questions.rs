@@ -43,6 +43,11 @@ pub(super) struct FlagGroup<'a> {
 }
 
 impl Row {
+    fn is_held(&self, part: &str) -> bool {
+        let mut flags = self.member.flags.get(part).into_iter().flatten();
+        self.student.points(part).ungraded > 0.0 || flags.any(|flag| flag.concern == Concern::Held)
+    }
+
     /// Groups the flags that differ only in their part.
     pub(super) fn grouped_flags(&self) -> Vec<FlagGroup<'_>> {
         let mut groups: Vec<FlagGroup<'_>> = Vec::new();
@@ -101,6 +106,8 @@ impl Gradebook {
                     ("Keep the points".to_owned(), Action::Kept(Verdict::Keep)),
                     ("Accept the change".to_owned(), Action::Kept(Verdict::Lower)),
                 ],
+                // The same command would decide on the held tests, so those come first.
+                Concern::Match if parts.iter().any(|part| row.is_held(part)) => continue,
                 Concern::Match => vec![
                     ("Accept that version".to_owned(), Action::Match(Verdict::Grade)),
                     ("Reject that version".to_owned(), Action::Match(Verdict::Zero)),
@@ -138,16 +145,20 @@ impl Gradebook {
                     commands.insert(0, command.clone());
                     "Fix the cause, clone again"
                 }
-                Concern::Owner => "Enter the upload's student",
+                Concern::Owner => "Assign the upload",
+                Concern::Team => {
+                    "Put that lab's teams in a column such as `Lab 2 team` of the class list"
+                }
                 Concern::Lateness { .. } => "Correct the time in the list",
                 Concern::Untimed => "Enter the upload's time",
-                _ => "Correct the submission in the class folder",
+                _ => "Correct the submission or its row in the class folder",
             };
             options.push((format!("{first_step}, and repeat the run"), Action::Repeat(commands)));
         }
 
         let label = match flag.concern {
             Concern::Owner | Concern::Clone { .. } => "Grade the student without that work",
+            Concern::Team => "Count the work for the current team",
             Concern::Lateness { .. } => "Keep the time that counts now",
             _ => "Keep the version and time that count now",
         };

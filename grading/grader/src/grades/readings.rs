@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 const FILE: &str = "rows.json";
+const REGRADES_FILE: &str = "regrades.json";
 
 /// What one run has read for some parts.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -26,6 +27,28 @@ pub(crate) struct Reading {
     pub(crate) batch: Batch,
     /// The submissions that were graded, by ID.
     pub(crate) records: BTreeMap<String, Record>,
+}
+
+/// Records that stored versions were graded again, possibly with a corrected kit. Merging an
+/// earlier run must not undo that.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Regraded {
+    pub(crate) time: Timestamp,
+    pub(crate) conditions: BTreeMap<String, GradingConditions>,
+    /// The hash of each submission's newest files, by ID and part.
+    pub(crate) files: BTreeMap<String, BTreeMap<String, String>>,
+}
+
+impl Regraded {
+    pub(crate) fn load(store: &Store) -> Result<Vec<Regraded>, CliError> {
+        Ok(store.read_json(REGRADES_FILE)?.unwrap_or_default())
+    }
+
+    pub(crate) fn save(self, store: &Store) -> Result<(), CliError> {
+        let mut all = Regraded::load(store)?;
+        all.push(self);
+        store.write_json(&store.path.join(REGRADES_FILE), &all)
+    }
 }
 
 impl Reading {

@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 pub(crate) fn add_flags(batch: &mut Batch, store: &Store) -> Result<(), CliError> {
     let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
     let mut is_stale = false;
-    for submission in batch.submissions.iter_mut().filter(|submission| !submission.is_listed) {
+    for submission in batch.submissions.iter_mut().filter(|submission| !submission.has_entered_time)
+    {
         let Some(listed) = submission.submitted().filter(|time| time.source == TimeSource::List)
         else {
             continue;

@@ -10,6 +10,7 @@
 //! released.json          when solutions were released, and which versions match them
 //! run.json               what the runs set out to grade, and which solutions are released
 //! rows.json              who handed in what and when, as the runs read it
+//! regrades.json          which versions were graded again after those runs
 //! notes.json             how the runs interpreted their inputs
 //! *.csv, grades.json, *.html, reports/, staff-reports/    generated from the students' files
 //! ```

@@ -222,7 +222,7 @@ impl Row {
                 Concern::Untimed if !is_earlier_work => late.contains_key(part),
                 Concern::Solution(_) => late.contains_key(part) || !is_earlier_work,
                 // The other time can also take points away, or let another version count.
-                Concern::Lateness { .. } => true,
+                Concern::Lateness { .. } | Concern::Team => true,
                 _ if flag.is_about_missing_work() && !self.student.parts.contains_key(part) => true,
                 _ => late.contains_key(part) || points.points < points.max,
             });

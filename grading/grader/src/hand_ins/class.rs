@@ -5,10 +5,11 @@ use super::derive::{Derived, HandIn, Lists, derive};
 use super::imports::{self, Imports};
 use super::table::{self, Table, TableRow};
 use crate::intake::{
-    self, ClassContents, Format, KnownNames, NoSubmissions, Reading, Scheme, Submission,
-    TimeSource, to_id,
+    self, ClassContents, Concern, Flag, Format, KnownNames, NoSubmissions, Reading, Scheme,
+    Submission, TimeSource, to_id,
 };
 use crate::people::{ClassList, Index, People};
+use crate::say::some_of;
 use anyhow::{Context, bail};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -100,6 +101,9 @@ impl Class {
                 format!("{}, line {}", self.path.join(table::FILE).display(), row.line)
             })?;
             let owners = index.resolve_owners(&row.student);
+            upload
+                .flags
+                .extend(lists.roster.and_then(|roster| self.check_team(row, &owners, roster)));
 
             // A student's rows share one ID, so that they are versions of one submission.
             let same = derived.rows.iter().find(|other| other.owners == owners);
@@ -121,6 +125,23 @@ impl Class {
         Ok(derived)
     }
 
+    /// Returns a flag if students have joined a team since its upload was imported. Staff may have
+    /// changed the column `group` for a later lab.
+    fn check_team(&self, row: &TableRow, owners: &People, roster: &ClassList) -> Option<Flag> {
+        let imported = self.imports.find(&row.files).filter(|own| own.student == row.student)?;
+        let has_own_column = roster.people[*owners.first()?].standing.team(&row.parts[0]).is_some();
+        let team = roster.team_ids(owners);
+        let joined = Vec::from_iter(&team - &imported.team);
+        if has_own_column || imported.team.is_empty() || team.len() == 1 || joined.is_empty() {
+            return None;
+        }
+        let message = format!(
+            "This work counts for {}, who joined the team after it was imported.",
+            some_of(&joined, "students")
+        );
+        Some(Flag::new(message, Concern::Team))
+    }
+
     fn is_named_by(&self, upload: &Submission, row: &TableRow) -> bool {
         upload.platform_name == row.files
             || (upload.path != self.path && self.path.join(&row.files).starts_with(&upload.path))
@@ -137,6 +158,7 @@ impl Class {
             bail!("cannot find the files `{}`. Correct that cell, or delete the row", row.files);
         };
         upload.is_listed = true;
+        upload.platform_name.clone_from(&row.files);
         upload.set_zone(&lists.rubric.time_zone());
         if let Some(revision) = &row.commit {
             upload.set_commit(revision)?;
@@ -146,6 +168,7 @@ impl Class {
         let imported = self.imports.find(&row.files).filter(|imported| {
             imported.submitted.as_ref().map(|submitted| submitted.time) == row.time
         });
+        upload.has_entered_time = imported.is_none();
         let mut source = TimeSource::List;
         if let Some(imported) = imported {
             upload.flags.extend(imported.doubts.clone());

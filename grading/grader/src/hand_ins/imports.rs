@@ -3,7 +3,7 @@
 //! Comparing the table with this record tells an edit from an imported cell, and a deleted row from
 //! a new upload.
 
-use super::table::Table;
+use super::table::{Table, TableRow};
 use crate::intake::{Flag, Format, SubmissionTime};
 use anyhow::Context;
 use labrpc::atomic;
@@ -24,7 +24,7 @@ pub(crate) struct Imports {
 }
 
 /// A row as it was imported.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Imported {
     /// The text in the column `files`. It is ASCII, so no spreadsheet's encoding damages it.
     pub(crate) label: String,
@@ -38,10 +38,18 @@ pub(crate) struct Imported {
     /// What the platform calls the submitters.
     pub(crate) submitter: String,
     pub(crate) student: String,
+    /// The IDs of those students and their teammates.
+    pub(crate) team: BTreeSet<String>,
     pub(crate) parts: Vec<String>,
     pub(crate) submitted: Option<SubmissionTime>,
     /// What contradicts that time. Staff settle this by editing it.
     pub(crate) doubts: Vec<Flag>,
+}
+
+impl TableRow {
+    pub(crate) fn is_from(&self, imported: &Imported) -> bool {
+        self.files.eq_ignore_ascii_case(&imported.label)
+    }
 }
 
 impl Imports {

@@ -147,6 +147,7 @@ impl Submission {
             commit: None,
             earlier: Vec::new(),
             is_listed: false,
+            has_entered_time: false,
         }
     }
 }
@@ -428,6 +429,7 @@ fn upload(class: &Path, latest: Vec<ParsedEntry>, notes: &mut Vec<String>) -> Su
         commit: None,
         earlier: Vec::new(),
         is_listed: false,
+        has_entered_time: false,
     };
     submission.set_zone(&TimeZone::system());
     submission

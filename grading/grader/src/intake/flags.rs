@@ -68,6 +68,8 @@ pub enum Concern {
     },
     /// An earlier upload has no time, and may have been on time.
     Untimed,
+    /// The work counts for students who were not in its team when it was imported.
+    Team,
     /// More lines of work were merged than are graded for this part.
     Lines(String),
 }

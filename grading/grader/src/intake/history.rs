@@ -193,7 +193,11 @@ impl Submission {
     /// Extracts the student files, and adds to the submission's flags.
     pub fn inspect(&mut self, student_files: &StudentFiles) -> ExtractedFiles {
         let extracted = extract(self, student_files);
-        self.flags.extend(self.earlier.iter().flat_map(|upload| upload.flags.clone()));
+        for flag in self.earlier.iter().flat_map(|upload| &upload.flags) {
+            if !self.flags.contains(flag) {
+                self.flags.push(flag.clone());
+            }
+        }
         self.flags.extend(extracted.flags.clone());
         self.flags.extend(check_superseded(self, &extracted, student_files));
         self.flags.extend(self.time_error.as_deref().map(Flag::maybe_later));

@@ -53,6 +53,8 @@ pub struct Submission {
     pub earlier: Vec<Submission>,
     /// Whether it is from the table of submissions, which has all uploads that may count.
     pub is_listed: bool,
+    /// Whether staff have entered its time in that table, so that nothing casts doubt on it.
+    pub has_entered_time: bool,
 }
 
 /// Where the time of a submission comes from.

@@ -57,6 +57,12 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
 }
 
 impl ClassList {
+    /// Returns the IDs of these students and their teammates.
+    pub(crate) fn team_ids(&self, students: &People) -> BTreeSet<String> {
+        let members = students.iter().flat_map(|student| self.team_of(*student));
+        members.map(|member| self.people[member].id.clone()).collect()
+    }
+
     /// Returns a student together with the other members of their group.
     pub(crate) fn team_of(&self, student: usize) -> People {
         let group = &self.people[student].group;

@@ -169,7 +169,15 @@ fn ambiguity_note(ambiguous: &[AmbiguousMember]) -> Option<String> {
     let is_numbered_team = |name: &String| {
         fuzzy_key(name).strip_prefix("team").is_some_and(|number| number.parse::<u32>().is_ok())
     };
-    let has_teams = ambiguous.iter().all(|member| member.groups.iter().any(is_numbered_team));
+    // Each section may have its own `Team 1`.
+    let mut groups_by_team = BTreeMap::new();
+    let has_teams = ambiguous.iter().all(|AmbiguousMember { groups, .. }| {
+        let team = groups.iter().find(|name| is_numbered_team(name));
+        let groups = BTreeSet::from_iter(groups.iter().map(|name| normalize(name)));
+        team.is_some_and(|team| {
+            *groups_by_team.entry(normalize(team)).or_insert(groups.clone()) == groups
+        })
+    });
     let example = if has_teams { ", for example `teams = \"Team\"`" } else { " as `teams`" };
     let others_note = match others.len() {
         0 => String::new(),
@@ -178,8 +186,8 @@ fn ambiguity_note(ambiguous: &[AmbiguousMember]) -> Option<String> {
     };
     Some(format!(
         "it is unclear which groups are teams: {name} is in {}{others_note}. Until this is \
-         specified, these students do not share submissions. Leave only the team's name in each \
-         cell, without `,`, `;` or `|`. Or, if only the teams' names have a common prefix, add it \
+         specified, these students do not share submissions. Give each team a name that no other \
+         has, and leave only that in each cell, without `,`, `;` or `|`. Or, if only the teams' names have a common prefix, add it \
          to rubric.toml{example}",
         groups.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(" and ")
     ))

@@ -3,13 +3,15 @@
 //! That folder may need a result that no machine could know about, such as that of a commit which
 //! staff have chosen. Only those tests run here.
 
+use crate::grades::choices::Choices;
 use crate::grades::gradebook::Gradebook;
-use crate::grades::readings::Reading;
-use crate::grades::record::{Status, Test, TestResult};
+use crate::grades::readings::{Reading, Regraded};
+use crate::grades::record::{GradingConditions, Status, Test, TestResult};
 use crate::grades::run_state::RunState;
 use crate::grades::stale_times;
 use crate::grades::store::Store;
 use crate::grades::versions::Versions;
+use crate::intake::Submission;
 use crate::runner::kit::Kit;
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::session::{Options, PreparedKit, Session};
@@ -19,7 +21,7 @@ use crate::runner::workshop::CourseLimits;
 use anyhow::{Context, ensure};
 use labs::error::CliError;
 use std::cell::LazyCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Applies the readings of these `machines` to `store`, in the order in which they were made.
 pub(crate) fn replay(
@@ -31,7 +33,7 @@ pub(crate) fn replay(
     let parts = BTreeSet::from_iter(readings.iter().flat_map(|own| own.batch.parts.clone()));
     // What the folder has read since then comes after them, so the order of merges does not matter.
     let start = readings.iter().map(|reading| reading.time).min().unwrap_or_default();
-    readings.splice(..0, Reading::load(store)?.into_iter().filter(|own| own.time > start));
+    readings.extend(Reading::load(store)?.into_iter().filter(|own| own.time > start));
     readings.sort_by_key(|reading| reading.time);
 
     let mut state = RunState::load(store)?;
@@ -110,7 +112,68 @@ fn apply(
     stale_times::add_flags(&mut reading.batch, store)?;
     reading.begin(store, &reading.batch.hashes)?;
 
-    let session = LazyCell::new(|| start_session(&reading, store, kit));
+    for group in group_by_conditions(&reading, machines, store)? {
+        grade(&group, &reading, machines, store, kit)?;
+    }
+    reading.save(store)
+}
+
+/// Submissions that are graded under the same conditions.
+struct Group<'a> {
+    conditions: BTreeMap<String, GradingConditions>,
+    submissions: Vec<&'a Submission>,
+}
+
+/// Groups a reading's submissions. They have its conditions, unless they were regraded after it.
+fn group_by_conditions<'a>(
+    reading: &'a Reading,
+    machines: &[Store],
+    store: &Store,
+) -> Result<Vec<Group<'a>>, CliError> {
+    let choices = Choices::load(store)?;
+    let mut regrades = Vec::new();
+    for folder in machines.iter().chain([store]) {
+        regrades.extend(Regraded::load(folder)?.into_iter().filter(|own| own.time > reading.time));
+    }
+    regrades.sort_by_key(|regraded| regraded.time);
+
+    let mut groups =
+        vec![Group { conditions: reading.conditions.clone(), submissions: Vec::new() }];
+    for submission in &reading.batch.submissions {
+        let id = &submission.id;
+        let mut conditions = reading.conditions.clone();
+        for (part, own) in &mut conditions {
+            let files = choices
+                .version(id, part)
+                .map(|chosen| &chosen.files)
+                .or(reading.batch.hashes.get(id));
+            for regraded in &regrades {
+                if let Some(later) = regraded.conditions.get(part)
+                    && regraded.files.get(id).and_then(|parts| parts.get(part)) == files
+                    && later.seeds == own.seeds
+                    && !own.covers(later)
+                {
+                    own.clone_from(later);
+                }
+            }
+        }
+        match groups.iter_mut().find(|group| group.conditions == conditions) {
+            Some(group) => group.submissions.push(submission),
+            None => groups.insert(0, Group { conditions, submissions: vec![submission] }),
+        }
+    }
+    Ok(groups)
+}
+
+/// Grades a group's submissions, and the earlier work that still counts instead of them.
+fn grade(
+    group: &Group<'_>,
+    reading: &Reading,
+    machines: &[Store],
+    store: &Store,
+    kit: Option<&Kit>,
+) -> Result<(), CliError> {
+    let session = LazyCell::new(|| start_session(group, reading, store, kit));
     let tester = |files: &SubmittedFiles, tests: &[&Test]| match &*session {
         Ok(session) => session.test(files, tests),
         Err(error) => {
@@ -124,8 +187,8 @@ fn apply(
                 .collect())
         }
     };
-    let update = Update::new(store, kit, &reading.tests, &reading.conditions, machines)?;
-    for submission in &reading.batch.submissions {
+    let update = Update::new(store, kit, &reading.tests, &group.conditions, machines)?;
+    for submission in &group.submissions {
         let Some(record) = reading.records.get(&submission.id) else { continue };
         store.copy_attempts(machines, &submission.id, &reading.batch.parts)?;
         update.grade_submission(submission, &Versions::recorded(record.clone()), &tester)?;
@@ -136,13 +199,18 @@ fn apply(
     for work in stale_kept_work(&Gradebook::load(store)?) {
         update.grade_stored(&work, &tester)?;
     }
-    reading.clone().save(store)
+    Ok(())
 }
 
-/// Prepares this machine to run tests, if it can do so under the conditions of a reading.
-fn start_session(reading: &Reading, store: &Store, kit: Option<&Kit>) -> anyhow::Result<Session> {
+/// Prepares this machine to run tests, if it can do so under the conditions of a group.
+fn start_session(
+    group: &Group<'_>,
+    reading: &Reading,
+    store: &Store,
+    kit: Option<&Kit>,
+) -> anyhow::Result<Session> {
     let kit = kit.context("it was not started in a checkout of the course")?;
-    let conditions = &reading.conditions;
+    let conditions = &group.conditions;
     ensure!(conditions.values().all(|own| own.kit == kit.version), "it has another kit");
 
     let solved = conditions.values().filter_map(|own| own.solved.clone()).max();

@@ -124,3 +124,32 @@ fn no_merge_undoes_a_decision() {
         assert_eq!(merge(&course, name), "ana 9, bo 0");
     }
 }
+
+#[test]
+fn a_merge_keeps_a_later_regrade() {
+    for folder in ["grades", "one"] {
+        let course = Course::new(CLASS);
+        hand_in(&course, 1, "+++");
+        run_machine(&course, "one");
+        // Pretend that the machine had a kit whose tests were wrong.
+        for file in ["rows", "run", "ledger", "students/ana", "attempts/ana"] {
+            let path = format!("one/{file}.json");
+            let text = course.read(&path).replace("\"commands\"", "\"old\"");
+            course.write(&path, &text.replace("\"passed\"", "\"failed\""));
+        }
+        assert_eq!(merge(&course, "one"), "ana 0, bo 0");
+        course.grade(&format!("rerun ana --grades ./{folder}"));
+        assert_eq!(merge(&course, "one"), "ana 3, bo 0", "{folder}");
+    }
+}
+
+#[test]
+fn a_folder_without_rows_is_older_than_any_with_them() {
+    let course = Course::new(CLASS);
+    hand_in(&course, 1, "+");
+    run_machine(&course, "old");
+    std::fs::remove_file(course.path("old/rows.json")).expect("it exists");
+    hand_in(&course, 2, "++++++++++");
+    assert_eq!(course.run("--part lab2a"), "ana 9, bo 0");
+    assert_eq!(merge(&course, "old"), "ana 9, bo 0");
+}

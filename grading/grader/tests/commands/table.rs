@@ -35,6 +35,8 @@ fn the_last_upload_of_each_day_is_a_candidate_with_or_without_an_import() {
             course.import("./download --part lab2a");
         }
         assert_eq!(course.run("--part lab2a"), "ana 7, bo 7, cy 9", "{folder}");
+        let page = course.read("grades/staff.html");
+        assert_eq!(page.contains("a download from Blackboard"), folder == "class");
     }
 }
 
@@ -191,4 +193,58 @@ fn a_feedback_page_goes_to_the_student_in_the_table() {
     let mut archive = zip::ZipArchive::new(file).expect("it is an archive");
     let page = std::io::read_to_string(archive.by_index(0).expect("a page")).expect("it is text");
     assert!(page.contains("Bo Reed") && !page.contains("Ana Frost"));
+}
+
+#[test]
+fn equal_names_in_separate_downloads_are_not_one_student() {
+    let course = Course::new(CLASS);
+    for (student, code) in [("ana", "+++"), ("bo", "+")] {
+        course.write(&format!("{student}/raft/election.rs"), code);
+        course.import(&format!("./{student}/raft --part lab2a"));
+        course.edit(TABLE, "\n,", &format!("\n{student},"));
+    }
+    assert_eq!(course.run(""), "ana 3, bo 1");
+
+    let course = Course::new("");
+    std::fs::remove_file(course.path("class/class.csv")).expect("it exists");
+    for (number, code) in [(11, "+++"), (12, "+")] {
+        moodle(&course, &number.to_string(), &format!("Wei Li_{number}"), code);
+        course.import(&format!("./{number} --part lab2a"));
+    }
+    assert_eq!(course.run(""), "wei-li 3, wei-li-2 1");
+}
+
+#[test]
+fn a_class_can_change_from_unpacking_to_importing() {
+    let course = Course::new(CLASS);
+    course.write("class/ana/election.rs", "+");
+    course.write("class/bo/election.rs", "++");
+    course.write("class/times.csv", "id,time\nana,2020-10-01 12:00\n");
+    course.run("--part lab2a");
+    course.import("./class/bo --part lab2a");
+    course.write("one/ana/election.rs", "++++++++++");
+    course.import("./one --part lab2b --times ./class/times.csv");
+    assert_eq!(course.run("--part lab2b"), "ana 11?, bo 4?");
+}
+
+#[test]
+fn joining_a_team_after_its_import_needs_a_decision() {
+    let course = Course::new("id,group\nana,T1\nbo,\n");
+    upload(&course, "one", "ana", 1, "++++++++++");
+    course.import("./one --part lab2a");
+    course.write("class/class.csv", "id,group\nana,T1\nbo,T1\n");
+    assert_eq!(course.run(""), "ana 10?, bo 10?");
+    assert_eq!(course.grade("choose bo lab2a --grades ./grades"), "ana 10, bo 10");
+}
+
+#[test]
+fn an_import_for_the_corrected_part_completes_the_same_rows() {
+    let course = Course::new(CLASS);
+    moodle(&course, "one", "Ana Frost_71", "++++++++++");
+    worksheet(&course, "times.csv", &["71,Ana Frost,a@x.edu,2020-10-16"]);
+    course.import("./one --part lab2a");
+    course.edit(TABLE, "lab2a", "lab2b");
+    course.import("./one --part lab2b --times ./times.csv");
+    assert_eq!(course.read(TABLE).lines().count(), 2);
+    assert_eq!(course.run(""), "ana 9, bo 0");
 }

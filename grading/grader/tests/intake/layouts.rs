@@ -60,9 +60,9 @@ fn reads_every_layout_on_disk_and_in_an_archive() {
 }
 
 #[test]
-fn staff_are_told_the_platform_and_can_name_another() {
+fn staff_can_name_another_platform() {
     let fixture = class(&["cs_425_1001_ana.zip", "cs_425_1002_bo.zip"]);
-    assert_note(&fixture.find().notes, "a download from Canvas");
+    assert_eq!(fixture.find().format, format("canvas"));
     assert_eq!(ids(&read(fixture.path(), &format("plain")).expect("a class")).len(), 2);
 }
 

@@ -263,6 +263,7 @@ fn advice_never_merges_teams() {
     for (first, second, advice) in [
         ("Vogt, Chen", "Aziz, Chen", None),
         ("Team Vogt, Chen", "Team Vogt, Aziz", None),
+        ("Section A, Team 1", "Section B, Team 1", None),
         ("Red, Monday", "Blue, Monday", None),
         ("Group 1, Group A", "Group 2, Group A", None),
         ("Team 1, Lab A", "Team 2, Lab A", Some("Team")),

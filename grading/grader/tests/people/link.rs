@@ -73,7 +73,7 @@ fn the_last_of_several_submissions_counts() {
     assert_eq!(assigned_submissions(&matches), ["alice", "alice", "-"]);
     assert_eq!(
         matches.notes[0],
-        "bob and alice belong to the same student or group: alice was submitted last, so it counts."
+        "bob and alice belong to the same student or group: alice was submitted last, so it counts unless it is late and the others earn more."
     );
     let ambiguous_match = match_class(&["alice/x.rs", "bob/x.rs"]);
     assert_eq!(
@@ -150,7 +150,7 @@ fn the_last_submission_of_a_canvas_group_counts() {
     assert_note(
         &matches,
         "alicebrown and bobclark belong to the same student or group: bobclark was submitted last, \
-         so it counts.",
+         so it counts unless it is late and the others earn more.",
     );
 }
 

@@ -1,5 +1,6 @@
 //! Plays one term, and compares `grades.json` with the model after every run.
 
+use super::machines::Machines;
 use super::model::{Ambiguity, Expected, Model};
 use super::term::{Action, Term, local};
 use super::{generator, schedule, staff};
@@ -15,12 +16,13 @@ pub(super) fn play(seed: u64) -> anyhow::Result<BTreeSet<Ambiguity>> {
     let steps = schedule::invent(rng, &term);
     write_file("term.txt", format!("{term:#?}\n{steps:#?}\n"));
 
+    let mut machines = Machines::of_term(seed);
     let mut model = Model::new(&term);
     for step in &steps {
         let context = || format!("{:?}, {:?} at {}", term.platform, step.action, local(step.time));
         println!("# {}", context());
         model.apply(step);
-        staff::perform(&term, step).with_context(context)?;
+        staff::perform(&term, step, machines.as_mut()).with_context(context)?;
         if let Action::Run(_) = step.action {
             compare(&term, &model).with_context(context)?;
         }

@@ -10,6 +10,10 @@ use grader::sandbox::{Level, Sandbox};
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 use std::path::Path;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+/// How many more tests run before the command is cut off. A negative number means no limit.
+pub(super) static TESTS_UNTIL_KILL: AtomicI64 = AtomicI64::new(-1);
 
 /// Makes all commands in this process use the kit. `root` is an empty folder.
 pub(super) fn preload(root: &Path) {
@@ -57,6 +61,7 @@ pub(super) fn files(work: &Work) -> Files {
 }
 
 fn judge(test: &Test, files: &Files) -> TestResult {
+    assert!(TESTS_UNTIL_KILL.fetch_sub(1, Ordering::Relaxed) != 0, "the machine is killed");
     if files.values().any(|bytes| String::from_utf8_lossy(bytes).contains(&test.name)) {
         return TestResult::passed(test);
     }

@@ -3,7 +3,7 @@
 //! From a seed, `generator` invents a `term`, and `schedule` what staff do in it. `staff` runs the
 //! commands on real `downloads`, `lists` and repositories (`server`), with a `kit` that compiles
 //! nothing. `check` requires that each total is that of the `model`, or that staff are asked about
-//! an ambiguity that the model has declared.
+//! an ambiguity that the model has declared. Some terms are graded on several `machines`.
 //!
 //! `RAFTLAB_TERMS=0..1000` selects the seeds. A single seed, as in `RAFTLAB_TERMS=17`, also prints
 //! the commands and their output, and keeps the term's folder.
@@ -13,6 +13,7 @@ mod downloads;
 mod generator;
 mod kit;
 mod lists;
+mod machines;
 mod model;
 mod points;
 mod schedule;

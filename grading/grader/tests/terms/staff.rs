@@ -1,5 +1,6 @@
 //! Does what staff do, through the commands' own code. The current directory is the term's folder.
 
+use super::machines::Machines;
 use super::term::{Action, END, PARTS, Step, Term, Time, timestamp};
 use super::{downloads, lists, server};
 use crate::support::write_file;
@@ -22,7 +23,11 @@ pub(super) fn grade(arguments: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(super) fn perform(term: &Term, step: &Step) -> anyhow::Result<()> {
+pub(super) fn perform(
+    term: &Term,
+    step: &Step,
+    machines: Option<&mut Machines>,
+) -> anyhow::Result<()> {
     let now = step.time;
     let folder = std::env::current_dir()?;
     if matches!(step.action, Action::Unpack(_)) && Path::new("class").exists() {
@@ -42,7 +47,7 @@ pub(super) fn perform(term: &Term, step: &Step) -> anyhow::Result<()> {
         }
         Action::LeaveTimes(lab) => write_file("class/times.csv", downloads::times(term, *lab, now)),
         Action::Release(lab) => grade(&format!("release {}", PARTS[*lab]))?,
-        Action::Run(labs) => run(labs)?,
+        Action::Run(labs) => run(labs, machines)?,
     }
     for path in ["grades/ledger.json", "grades/released.json"] {
         set_clock(Path::new(path), now);
@@ -51,9 +56,13 @@ pub(super) fn perform(term: &Term, step: &Step) -> anyhow::Result<()> {
 }
 
 /// Grades these labs into `grades`. Nothing else depends on how the results get there.
-fn run(labs: &[usize]) -> anyhow::Result<()> {
+fn run(labs: &[usize], machines: Option<&mut Machines>) -> anyhow::Result<()> {
     let parts = Vec::from_iter(labs.iter().map(|lab| PARTS[*lab])).join(" --part ");
-    grade(&format!("run class --jobs 1 --part {parts}"))
+    let command = format!("run class --jobs 1 --part {parts}");
+    match machines {
+        Some(machines) => machines.run(&command),
+        None => grade(&command),
+    }
 }
 
 fn write_files(folder: &str, files: &Files) {

@@ -11,7 +11,7 @@ use crate::grades::store::hash;
 use crate::hand_ins::imports::{self, Imported, Imports};
 use crate::hand_ins::table::{self, Table};
 use crate::hand_ins::{self, Class, HandIn, Lists};
-use crate::intake::{self, Concern, Format, KnownNames, Reading};
+use crate::intake::{self, Format, KnownNames, Reading};
 use crate::naming;
 use crate::people::{ClassList, Index, Rubric, Times, cells};
 use crate::runner::kit::Kit;
@@ -97,48 +97,42 @@ fn add_rows(
         bail!("cannot import {} into itself. Name another folder with --class", source.display());
     }
     let _lock = Lock::acquire(class);
-    let mut update = open_table(class, lists)?;
+    let is_single = rows.iter().any(|row| arguments.download.ends_with(&row.upload.platform_name));
+    let mut update = open_table(class, lists, is_single)?;
     let before = update.imports.clone();
-    if let Ok(inside) = source.strip_prefix(class.canonicalize()?) {
-        update
-            .imports
-            .originals
-            .extend(inside.iter().next().map(|name| name.display().to_string()));
+    if let Ok(inside) = source.strip_prefix(class.canonicalize()?)
+        && !is_single
+        && !inside.starts_with(imports::DIR)
+    {
+        if inside.iter().count() > 1 {
+            bail!(
+                "cannot import {}: a run would also read it as a submission. Move it out of {}",
+                source.display(),
+                class.display()
+            );
+        }
+        update.imports.originals.insert(inside.display().to_string());
     }
 
     // Equal downloads share a folder. A single student's upload is known only by its own name.
     let context = || format!("cannot copy {} to {}", source.display(), class.display());
     let folder = format!("{}/{}", imports::DIR, copy::fingerprint(&source).with_context(context)?);
-    let is_single = rows.iter().any(|row| arguments.download.ends_with(&row.upload.platform_name));
     let download = match before.rows.iter().find(|row| row.download.starts_with(&folder)) {
         Some(row) if !is_single => row.download.clone(),
         _ => Path::new(&folder).join(arguments.download.file_name().unwrap_or("download".as_ref())),
     };
 
     let index = Index::new(lists.roster.map_or(&[], |roster| &roster.people));
-    for HandIn { owners, upload, .. } in rows {
-        let mut submitted = upload.submitted();
-        if let Some(submitted) = &mut submitted {
-            submitted.time = Timestamp::from_second(submitted.time.as_second())?;
+    for row in rows {
+        let mut new = describe(row, lists, &index)?;
+        new.label = format!("{folder}/{}", plain(&deunicode::deunicode(&new.name)));
+        new.download.clone_from(&download);
+        new.format.clone_from(format);
+        new.parts = parts.to_vec();
+        if lists.roster.is_none() {
+            update.name_unlisted(&mut new);
         }
-        let mut doubts = upload.flags.clone();
-        doubts.retain(|flag| matches!(flag.concern, Concern::Lateness { .. }));
-        let new = Imported {
-            label: format!("{folder}/{}", plain(&deunicode::deunicode(&upload.platform_name))),
-            download: download.clone(),
-            format: format.clone(),
-            name: upload.platform_name.clone(),
-            files: hash(&intake::extract(upload, lists.student_files).files),
-            submitter: plain(&upload.submitter_names()),
-            student: match lists.roster {
-                Some(roster) => index.name_owners(owners, &roster.people),
-                None => upload.id.clone(),
-            },
-            parts: parts.to_vec(),
-            submitted,
-            doubts,
-        };
-        update.add(new, upload.is_students_choice());
+        update.add(new, row.upload.is_students_choice());
     }
 
     let Update { table, imports, .. } = update;
@@ -155,7 +149,29 @@ fn add_rows(
     Ok(())
 }
 
-fn open_table(class: &Path, lists: Lists<'_>) -> anyhow::Result<Update> {
+/// Returns the record of a row, without where its download is stored.
+fn describe(row: &HandIn, lists: Lists<'_>, index: &Index) -> anyhow::Result<Imported> {
+    let HandIn { owners, upload, .. } = row;
+    let mut submitted = upload.submitted();
+    if let Some(submitted) = &mut submitted {
+        submitted.time = Timestamp::from_second(submitted.time.as_second())?;
+    }
+    Ok(Imported {
+        name: upload.platform_name.clone(),
+        files: hash(&intake::extract(upload, lists.student_files).files),
+        submitter: plain(&upload.submitter_names()),
+        student: match lists.roster {
+            Some(roster) => index.name_owners(owners, &roster.people),
+            None => upload.id.clone(),
+        },
+        team: lists.roster.map(|roster| roster.team_ids(owners)).unwrap_or_default(),
+        submitted,
+        doubts: upload.flags.clone(),
+        ..Imported::default()
+    })
+}
+
+fn open_table(class: &Path, lists: Lists<'_>, is_single: bool) -> anyhow::Result<Update> {
     let zone = lists.rubric.time_zone();
     let mut imports = Imports::load(class)?;
     let table = match Table::load(class)? {
@@ -173,7 +189,7 @@ fn open_table(class: &Path, lists: Lists<'_>) -> anyhow::Result<Update> {
             Table::new(class, if has_semicolons { b';' } else { b',' })
         }
     };
-    Ok(Update { rows: table.rows(&zone, lists.student_files)?, table, imports, zone })
+    Ok(Update { rows: table.rows(&zone, lists.student_files)?, table, imports, zone, is_single })
 }
 
 /// Removes what a spreadsheet could take for the end of a cell, after which a formula could start.
@@ -188,7 +204,7 @@ fn report(parts: &[String], lists: Lists<'_>, arguments: &ImportArguments) -> an
             note!("{note}");
         }
         let mut untimed = Vec::new();
-        for submission in &batch.submissions {
+        for submission in batch.submissions.iter().filter(|submission| submission.is_listed) {
             if submission.submitted_at.is_none() {
                 untimed.push(&submission.id);
             }

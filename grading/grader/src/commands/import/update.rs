@@ -14,6 +14,8 @@ pub(super) struct Update {
     pub(super) rows: Vec<TableRow>,
     pub(super) imports: Imports,
     pub(super) zone: TimeZone,
+    /// Whether the download is one student's work. Its name, such as `raft`, may be anybody's.
+    pub(super) is_single: bool,
 }
 
 impl Update {
@@ -21,18 +23,19 @@ impl Update {
     pub(super) fn add(&mut self, mut new: Imported, is_students_choice: bool) {
         let mut is_current = true;
         for index in (0..self.imports.rows.len()).rev() {
-            let old = self.imports.rows[index].clone();
+            let old = self.with_edited_parts(&self.imports.rows[index]);
             if old.submitter != new.submitter || !shares_part(&old, &new) {
                 continue;
             }
-            let has_same_files =
-                old.download == new.download || (is_current && old.files == new.files);
+            let has_same_files = old.download == new.download
+                || (is_current && !self.is_single && old.files == new.files);
             // A student who returns to an earlier upload has made a new choice.
             is_current = !is_students_choice;
 
             let (old_time, new_time) = (listed_time(&old), listed_time(&new));
             let has_other_time = old_time.is_some() && new_time.is_some() && old_time != new_time;
-            if old.name == new.name && has_same_files && !has_other_time {
+            let is_deleted = old.download == new.download && self.row_of(&old).is_none();
+            if old.name == new.name && has_same_files && (!has_other_time || is_deleted) {
                 self.complete(index, &new);
                 new.parts.retain(|part| !old.parts.contains(part));
             }
@@ -43,11 +46,33 @@ impl Update {
         }
     }
 
-    /// Fills in the student and the listed time that an earlier import of this upload lacked.
+    fn row_of(&self, imported: &Imported) -> Option<&TableRow> {
+        self.rows.iter().find(|row| row.is_from(imported))
+    }
+
+    /// Returns an imported row with the parts that staff have added to it.
+    fn with_edited_parts(&self, imported: &Imported) -> Imported {
+        let added = self.row_of(imported).map_or(&[][..], |row| &row.parts);
+        Imported { parts: [&imported.parts, added].concat(), ..imported.clone() }
+    }
+
+    /// Makes the ID of an upload in a class without a list the same in all downloads of a part, and
+    /// different from a namesake's.
+    pub(super) fn name_unlisted(&self, new: &mut Imported) {
+        let others = self.imports.rows.iter().filter(|old| shares_part(old, new));
+        if let Some(same) = others.clone().find(|old| old.submitter == new.submitter) {
+            new.student = same.student.clone();
+        } else if others.clone().any(|old| old.student == new.student) {
+            new.student = format!("{:.24}-{}", new.student, self.imports.rows.len() + 1);
+        }
+    }
+
+    /// Fills in the student and the listed time that an earlier import of this upload did not know.
     fn complete(&mut self, index: usize, new: &Imported) {
         let old = &mut self.imports.rows[index];
-        let Some(row) = self.rows.iter().find(|row| row.files == old.label) else { return };
-        if old.student.is_empty() && row.student.is_empty() {
+        let Some(row) = self.rows.iter().find(|row| row.is_from(old)) else { return };
+        if row.student == old.student && new.student != old.student && !new.student.is_empty() {
+            old.team.clone_from(&new.team);
             old.student.clone_from(&new.student);
             self.table.set(row.index, Column::Student, &new.student);
         }
@@ -68,7 +93,7 @@ impl Update {
         let Some(time) = listed_time(new).map(|listed| listed.time) else { return };
         for old in &mut self.imports.rows {
             let Some(old_time) = listed_time(old).map(|listed| listed.time) else { continue };
-            if old.student != new.student || self.rows.iter().all(|row| row.files != old.label) {
+            if old.student != new.student || self.rows.iter().all(|row| !row.is_from(old)) {
                 continue;
             }
             if old.download == new.download && old.name == new.name && old_time != time {
@@ -84,7 +109,8 @@ impl Update {
         // Staff's correction of a name also applies to that person's later uploads.
         let mut student = new.student.clone();
         for old in self.imports.rows.iter().filter(|old| old.submitter == new.submitter) {
-            if let Some(row) = self.rows.iter().find(|row| row.files == old.label)
+            if let Some(row) = self.row_of(old)
+                && !self.is_single
                 && row.student != old.student
                 && (shares_part(old, &new) || new.student.is_empty())
             {
@@ -96,7 +122,7 @@ impl Update {
         }
 
         // An interrupted import may have saved the table, but not the record.
-        if self.rows.iter().all(|row| row.files != new.label) {
+        if self.row_of(&new).is_none() {
             let index = self.table.add_row();
             self.table.set(index, Column::Student, &student);
             self.table.set(index, Column::Parts, &new.parts.join(" "));

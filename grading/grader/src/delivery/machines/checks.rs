@@ -76,9 +76,13 @@ fn check_part(part: &String, machines: &[Folder], out: &Folder) -> anyhow::Resul
         }
         for (id, student) in &machine.students {
             let Some(result) = student.parts.get(part) else { continue };
+            // A machine keeps a stronger result of an earlier run.
+            let planned =
+                machine.state.conditions(part).filter(|own| result.conditions.covers(own));
+            let own = planned.unwrap_or(&result.conditions);
             let name = format!("{id} (in {machine})");
-            let (first_name, conditions) = first.get_or_insert((name.clone(), &result.conditions));
-            if let Some(difference) = conditions.difference(&result.conditions) {
+            let (first_name, conditions) = first.get_or_insert((name.clone(), own));
+            if let Some(difference) = conditions.difference(own) {
                 bail!(
                     "{first_name} and {name} were graded with different {difference} in {part}. \
                      {SAME_SETTINGS}"

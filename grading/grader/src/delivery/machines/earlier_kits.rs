@@ -8,7 +8,6 @@ use crate::grades::versions::{Record, Version, key};
 use crate::intake::{Commit, Platform, Submission};
 use crate::people::{Extension, Length, MatchedStudent, Person};
 use anyhow::bail;
-use jiff::Timestamp;
 
 /// Adds a reading for each part that has results but no rows.
 pub(super) fn add_readings(machines: &[Folder], readings: &mut Vec<Reading>) -> anyhow::Result<()> {
@@ -17,7 +16,8 @@ pub(super) fn add_readings(machines: &[Folder], readings: &mut Vec<Reading>) -> 
             continue;
         }
         let rubric = machines.iter().find_map(|machine| machine.rubric.clone()).unwrap_or_default();
-        let mut reading = Reading { time: Timestamp::now(), rubric, ..Reading::default() };
+        // The default time is before every run that has recorded its rows.
+        let mut reading = Reading { rubric, ..Reading::default() };
         reading.batch.parts.push(part.clone());
         add_students(&mut reading, machines, part)?;
         for machine in machines {

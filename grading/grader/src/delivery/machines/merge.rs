@@ -1,7 +1,7 @@
 //! `cargo grade merge`: grades a class in one folder, from what several machines have recorded.
 //!
 //! It takes the union of the folders' inputs, and then repeats the machines' runs in the term's
-//! folder (`runner::replay`). It has no rules of its own about which work counts.
+//! folder (`runner::replay`).
 //!
 //! Invariant: nothing is written unless every submission is present exactly once and all were
 //! graded under the same conditions.
