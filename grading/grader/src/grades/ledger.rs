@@ -84,11 +84,16 @@ impl Ledger {
 
         for row in rows.iter().filter(|row| !row.student.parts.is_empty()) {
             // Replace the entries of the parts whose results are final.
+            // During a run, an unfinished part can take another's late days, and so change its version.
+            let is_running = row.student.parts.keys().any(|part| unfinished.contains(part));
             let mut entries = row.entries.clone();
             let versions = stored_versions(store, &row.member)?;
             for (part, result) in &row.student.parts {
                 let needs_review = result.has_ungraded_tests() || result.is_withheld();
-                if needs_review || unfinished.contains(part) {
+                if needs_review
+                    || unfinished.contains(part)
+                    || (is_running && entries.contains_key(part))
+                {
                     continue;
                 }
                 if let Some(entry) = new_entry(row, part, &versions) {
@@ -97,7 +102,7 @@ impl Ledger {
             }
 
             // Record the late days once all parts are graded, because they share the days.
-            if !row.student.parts.values().any(is_pending) {
+            if !is_running && !row.student.parts.values().any(is_pending) {
                 for (part, entry) in &mut entries {
                     entry.used_late_days = row.used_late_days(part);
                 }
