@@ -53,7 +53,9 @@ impl Term {
     /// Gives a part's newest files this time. Returns `None` if it has no files or no deadline.
     pub(crate) fn choose_time(&mut self, row: &Row, part: &str, time: Timestamp) -> Option<()> {
         let id = self.assigned(row, part).filter(|_| row.member.timing.contains_key(part))?;
-        let files = self.versions.newest.get(&id)?.parts.get(part)?.files.clone();
+        // After a commit is withdrawn, the stored results are still those of that commit.
+        let graded = &self.versions.newest.get(&id)?.parts.get(part)?.files;
+        let files = self.state.expected_files(&id, part).unwrap_or(graded).clone();
         let submitted = SubmissionTime { time, source: TimeSource::List, commit: None };
         let dismissed = self.choices.dismissed(&id, part).to_vec();
         self.choose(&id, part, Choice::Time { files, submitted, dismissed });

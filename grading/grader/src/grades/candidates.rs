@@ -47,7 +47,8 @@ impl Candidates<'_> {
     ) -> Result<(), CliError> {
         // Keep the stored attempts for a later run that has the times again.
         let Some(submitted) = submission.submitted() else { return Ok(()) };
-        let mut newest = Attempt::new(submitted, newest.clone());
+        let mut newest =
+            Attempt::new(submission.latest_claim().unwrap_or(submitted.clone()), newest.clone());
         // Keep the flags about files, which are also notes, and the doubts about the time that matter.
         let asked =
             Vec::from_iter(self.members.iter().flat_map(|own| own.flags.values().flatten()));
@@ -59,6 +60,7 @@ impl Candidates<'_> {
         newest.flags = flags;
         let mut attempts = self.store.attempts(&submission.id)?;
         let graded = self.grade_earlier(submission, &mut newest, attempts.clone())?;
+        newest.submitted = submitted;
 
         for attempt in attempts
             .iter_mut()

@@ -15,6 +15,7 @@ use crate::grades::record::Student;
 use crate::grades::row::{Entries, Entry, Row};
 use crate::grades::run_state::{RunState, is_pending};
 use crate::grades::store::Store;
+use crate::intake::Concern;
 use jiff::Timestamp;
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
@@ -89,7 +90,10 @@ impl Ledger {
             let mut entries = row.entries.clone();
             let versions = stored_versions(store, &row.member)?;
             for (part, result) in &row.student.parts {
-                let needs_review = result.has_ungraded_tests() || result.is_withheld();
+                let mut flags = row.member.flags.get(part).into_iter().flatten();
+                let needs_review = result.has_ungraded_tests()
+                    || result.is_withheld()
+                    || flags.any(|flag| flag.concern == Concern::Team);
                 if needs_review
                     || unfinished.contains(part)
                     || (is_running && entries.contains_key(part))

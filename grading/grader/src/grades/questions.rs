@@ -149,9 +149,11 @@ impl Gradebook {
                 Concern::Team => {
                     "Put that lab's teams in a column such as `Lab 2 team` of the class list"
                 }
-                Concern::Lateness { .. } => "Correct the time in the list",
+                Concern::Lateness { .. } => {
+                    "Correct the time in submissions.csv, or without an import in the list"
+                }
                 Concern::Untimed => "Enter the upload's time",
-                _ => "Correct the submission or its row in the class folder",
+                _ => "Correct or delete the wrong upload, or its row in submissions.csv",
             };
             options.push((format!("{first_step}, and repeat the run"), Action::Repeat(commands)));
         }

@@ -63,6 +63,30 @@ impl Reading {
             || earlier.batch.hashes.keys().all(|id| self.batch.hashes.contains_key(id))
     }
 
+    /// Gives submissions other IDs.
+    pub(crate) fn rename(&mut self, renames: &BTreeMap<String, String>) {
+        let Batch { submissions, matches, hashes, .. } = &mut self.batch;
+        for submission in submissions {
+            let Some(new) = renames.get(&submission.id) else { continue };
+            let old = std::mem::replace(&mut submission.id, new.clone());
+            if let Some(hash) = hashes.remove(&old) {
+                hashes.insert(new.clone(), hash);
+            }
+            if let Some(record) = self.records.remove(&old) {
+                self.records.insert(new.clone(), record);
+            }
+            for student in
+                matches.people.iter_mut().filter(|own| own.submission.as_ref() == Some(&old))
+            {
+                student.submission = Some(new.clone());
+                // Without a class list, a student is named after their submission.
+                if matches.candidates.is_empty() && student.person.id == old {
+                    student.person.id.clone_from(new);
+                }
+            }
+        }
+    }
+
     /// Records whose submission counts, and that the results for these `hashes` are pending.
     pub(crate) fn begin(
         &self,

@@ -168,29 +168,38 @@ impl RunState {
     }
 
     /// Adds what several machines know about the class to `out`, so that the merged grades also show
-    /// when they are stale.
-    pub(crate) fn merge(machines: &[Store], out: &Store) -> Result<(), CliError> {
+    /// when they are stale. Their inputs count only if they `are_latest`.
+    pub(crate) fn merge(
+        machines: &[Store],
+        out: &Store,
+        renamed: &BTreeMap<String, String>,
+        are_latest: bool,
+    ) -> Result<(), CliError> {
         let mut merged = RunState::load(out)?;
         merged.solved = out.released()?;
+        let mut inputs = Inputs::default();
         let mut hashes = BTreeMap::new();
         for machine in machines {
             let state = RunState::load(machine)?;
             merged.solved = merged.solved.max(machine.released()?);
-            merged.inputs = state.inputs.locate(machine);
+            inputs = state.inputs.locate(machine);
             merged.removed_tests.extend(state.removed_tests);
-            merged.names.extend(state.names);
+            merged.names.extend(state.names, renamed);
             // Another machine may have seen a newer version than the one that was graded.
             for (id, hash) in state.inputs.submissions {
-                if !hashes.contains_key(&id)
+                let own_id = renamed.get(&id).unwrap_or(&id).clone();
+                if !hashes.contains_key(&own_id)
                     || state.parts.values().any(|plan| plan.submissions.contains_key(&id))
                 {
-                    hashes.insert(id, hash);
+                    hashes.insert(own_id, hash);
                 }
             }
         }
-        merged.inputs.submissions = hashes;
-        merged.inputs.grades = out.path.canonicalize().ok();
-        merged.changes = Changes::default();
+        if are_latest {
+            merged.inputs =
+                Inputs { submissions: hashes, grades: out.path.canonicalize().ok(), ..inputs };
+            merged.changes = Changes::default();
+        }
         merged.save(out)
     }
 
@@ -247,6 +256,11 @@ impl RunState {
             planned.submissions.retain(|id, _| ids.contains(id));
         }
         RunState { parts, ..RunState::default() }
+    }
+
+    /// Returns the hash of the newest files that a run has seen of a submission.
+    pub(super) fn expected_files(&self, id: &str, part: &str) -> Option<&String> {
+        Some(&self.parts.get(part)?.submissions.get(id)?.files)
     }
 
     /// Returns the conditions of a part's last run.

@@ -191,7 +191,8 @@ impl Record {
 
 /// Returns the uploads that may count instead of the newest.
 pub(crate) fn earlier_uploads(submission: &Submission, list: &StudentFiles) -> Vec<Submission> {
-    let Some(newest) = submission.submitted().filter(|_| !submission.is_students_choice()) else {
+    let Some(newest) = submission.latest_claim().filter(|_| !submission.is_students_choice())
+    else {
         return Vec::new();
     };
     let mut uploads = submission.earlier.clone();

@@ -38,14 +38,34 @@ impl Batch {
             by_id.entry(row.upload.id.clone()).or_default().push(row);
         }
 
+        let lines =
+            by_id.iter().map(|(id, rows)| (id.clone(), rows[rows.len() - 1].line)).collect();
         let owners = by_id.values().map(|rows| rows[0].owners.clone()).collect();
         let submissions = Vec::from_iter(by_id.into_values().filter_map(newest));
         let matches = people::link_owners(roster, &submissions, owners, notes);
         let mut batch = Batch { parts: parts.to_vec(), submissions, matches, ..Batch::default() };
+        batch.ask_about_choices(&lines);
         batch.add_teammates_uploads();
         batch.ask_about(&unowned, &roster.cloned().unwrap_or_default());
         batch.matches.notes.splice(..0, roster.iter().flat_map(|roster| roster.notes.clone()));
         batch
+    }
+
+    /// Flags a student's latest upload if a later row has them in another active submission.
+    /// `lines` has each submission's last line in the table.
+    fn ask_about_choices(&mut self, lines: &BTreeMap<String, Option<u64>>) {
+        for submission in self.submissions.iter_mut().filter(|own| own.is_students_choice()) {
+            let id = &submission.id;
+            let mut related = self.matches.related.iter().filter(|ids| ids.contains(id)).flatten();
+            let counts = self.matches.people.iter().any(|own| own.submission.as_ref() == Some(id));
+            if counts && let Some(other) = related.find(|other| lines[*other] > lines[id]) {
+                let message = format!(
+                    "`{}` was graded, but a later row shows {other} as the active submission.",
+                    submission.platform_name
+                );
+                submission.flags.push(Flag::new(message, Concern::Version));
+            }
+        }
     }
 
     /// Makes the other submissions of a team versions of the one that counts.

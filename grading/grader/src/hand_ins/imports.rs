@@ -79,7 +79,7 @@ pub(crate) fn students_by_upload(class: &Path) -> anyhow::Result<BTreeMap<String
     let mut students: BTreeMap<String, String> = BTreeMap::new();
     for Imported { name, label, .. } in Imports::load(class)?.rows {
         let student = students.entry(name).or_default();
-        if let Some(cell) = by_files.get(&label) {
+        if let Some(cell) = by_files.get(&label.to_lowercase()) {
             student.clone_from(cell);
         }
     }

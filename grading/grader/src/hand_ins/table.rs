@@ -126,7 +126,10 @@ impl Table {
 
     pub(super) fn students_by_files(&self) -> BTreeMap<String, String> {
         let rows = self.header + 1..self.records.len();
-        rows.map(|row| (self.get(row, Column::Files), self.get(row, Column::Student))).collect()
+        rows.map(|row| {
+            (self.get(row, Column::Files).to_lowercase(), self.get(row, Column::Student))
+        })
+        .collect()
     }
 
     fn get(&self, index: usize, column: Column) -> String {

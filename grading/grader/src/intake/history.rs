@@ -180,8 +180,10 @@ impl Submission {
 
     /// Makes a revision the last commit of a repository.
     pub(crate) fn set_commit(&mut self, revision: &str) -> anyhow::Result<()> {
-        let history = History::on_disk(self)
-            .context("these files are not a repository. Clear the cell in the column `commit`")??;
+        let history = History::on_disk(self).context(
+            "the column `commit` needs a repository that is not in an archive. Clear the cell, and \
+             use `cargo grade choose`",
+        )??;
         let version = history
             .resolve(revision)
             .with_context(|| format!("cannot find the commit `{revision}`"))?;

@@ -30,8 +30,28 @@ impl KnownNames {
         }
     }
 
-    pub(crate) fn extend(&mut self, newer: KnownNames) {
-        self.0.extend(newer.0);
+    /// Adds the names that machines have read, except those that are `renamed` to the IDs here.
+    pub(crate) fn extend(&mut self, newer: KnownNames, renamed: &BTreeMap<String, String>) {
+        self.0.extend(newer.0.into_iter().filter(|(_, own)| !renamed.contains_key(&own.id)));
+    }
+
+    /// Returns the ID here for each of these submissions that has another, if it is free for it.
+    pub(crate) fn renames(&self, submissions: &[Submission]) -> BTreeMap<String, String> {
+        let mut loose = submissions.to_vec();
+        loose.retain(|submission| !submission.is_listed);
+        let known = |submission: &Submission| Some(&self.0.get(&key(submission))?.id);
+
+        let mut renames = BTreeMap::new();
+        for submission in &loose {
+            if let Some(id) = known(submission)
+                && submissions.iter().all(|other| other.id != *id)
+                && loose.iter().filter(|other| known(other) == Some(id)).count() == 1
+                && self.0.values().all(|other| other.id != submission.id)
+            {
+                renames.insert(submission.id.clone(), id.clone());
+            }
+        }
+        renames
     }
 }
 

@@ -1,6 +1,6 @@
 //! A submission: who handed it in, when, and where its bytes are.
 
-use super::flags::Flag;
+use super::flags::{Concern, Flag};
 use super::input::Input;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -190,7 +190,12 @@ impl Submission {
         // Only Canvas numbers the uploads of all students together.
         let has_same_numbering =
             self.platform == Platform::Canvas || self.submitters == other.submitters;
-        match (self.submitted_at, other.submitted_at) {
+        // A stale list must not reorder one student's uploads.
+        let time_of = |upload: &Submission| match upload.latest_claim() {
+            Some(claim) if self.id == other.id => Some(claim.time),
+            _ => upload.submitted_at,
+        };
+        match (time_of(self), time_of(other)) {
             (Some(time), Some(other_time)) if time != other_time => time < other_time,
             // Moodle gives the participants of each assignment new, higher numbers.
             _ if self.participant().is_some() && self.id == other.id => {
@@ -204,6 +209,18 @@ impl Submission {
     pub(crate) fn participant(&self) -> Option<u64> {
         let identity = self.submitters.first().filter(|_| self.platform == Platform::Moodle)?;
         identity.identifiers.get(1)?.parse().ok()
+    }
+
+    /// Returns the latest time that any source gives. Staff may yet decide for it, so the earlier
+    /// uploads are selected with that.
+    pub(crate) fn latest_claim(&self) -> Option<SubmissionTime> {
+        let mut latest = self.submitted()?;
+        for flag in &self.flags {
+            if let Concern::Lateness { other: Some(time) } = flag.concern {
+                latest.time = latest.time.max(time);
+            }
+        }
+        Some(latest)
     }
 
     /// Returns what the platform calls the submitters.

@@ -153,3 +153,42 @@ fn a_folder_without_rows_is_older_than_any_with_them() {
     assert_eq!(course.run("--part lab2a"), "ana 9, bo 0");
     assert_eq!(merge(&course, "old"), "ana 9, bo 0");
 }
+
+#[test]
+fn nothing_older_or_weaker_replaces_final_grades() {
+    let course = Course::new(CLASS);
+    hand_in(&course, 1, "+++");
+    run_machine(&course, "public");
+    for name in ["first", "second"] {
+        course.grade(&format!("seeds ./{name}.json"));
+        course.grade(&format!(
+            "run ./class --part lab2a --final --seeds ./{name}.json --out ./{name}"
+        ));
+        merge(&course, name);
+    }
+    let state =
+        || ["secret-seeds", "grades"].map(|name| course.read(&format!("grades/{name}.json")));
+    let before = state();
+    for name in ["first", "public"] {
+        merge(&course, name);
+        assert_eq!(state(), before, "{name}");
+    }
+
+    let number = 3 - grader::delivery::shard::Shard::for_submission("ana", 2).number;
+    course.grade(&format!("run ./class --part lab2a --shard {number}/2 --out ./empty"));
+    let error = course.try_grade("merge ./second ./empty --out ./grades").expect_err("they differ");
+    assert!(error.message.contains("different seeds"), "{error}");
+}
+
+#[test]
+fn a_decision_applies_although_the_machines_use_another_id() {
+    let course = Course::new("id,name\n51,Li Wei\n52,Li Wei\n");
+    course.write("class/51-7 - Li Wei - Oct 1, 2020 900 AM/election.rs", "++++++++++");
+    course.run("--part lab2a");
+    course.grade("choose 51 lab2a --time 2020-10-04T12:00 --grades ./grades");
+    course.write("class/52-7 - Li Wei - Oct 1, 2020 900 AM/election.rs", "+");
+    run_machine(&course, "one");
+    for _ in 0..2 {
+        assert_eq!(merge(&course, "one"), "51 7, 52 1");
+    }
+}

@@ -248,3 +248,35 @@ fn an_import_for_the_corrected_part_completes_the_same_rows() {
     assert_eq!(course.read(TABLE).lines().count(), 2);
     assert_eq!(course.run(""), "ana 9, bo 0");
 }
+
+#[test]
+fn every_way_to_correct_a_stale_time_finds_the_upload_that_was_on_time() {
+    for correction in [
+        "choose ana lab2a --time 2020-10-06T12:00 --grades ./grades",
+        "import ./one --part lab2a --times ./right.csv --class ./class",
+    ] {
+        let course = Course::new(CLASS);
+        upload(&course, "one", "ana", 1, "+++++++");
+        upload(&course, "one", "ana", 6, "+++++++++");
+        course.write("stale.csv", "id,time\nana,2020-10-01 12:00\n");
+        course.write("right.csv", "id,time\nana,2020-10-06 12:00\n");
+        course.import("./one --part lab2a --times ./stale.csv");
+        assert_eq!(course.run(""), "ana 9?, bo 0");
+        course.grade(correction);
+        if course.run("").contains('?') {
+            course.grade("settle ana lower --grades ./grades");
+        }
+        assert_eq!(course.run(""), "ana 7, bo 0", "{correction}");
+    }
+}
+
+#[test]
+fn an_entered_time_survives_another_import_of_one_students_work() {
+    let course = Course::new(CLASS);
+    course.write("ana/election.rs", "++++++++++");
+    course.import("./ana --part lab2a");
+    course.edit(TABLE, "lab2a,", "lab2a,2020-10-04 12:00");
+    course.write("ana/.DS_Store", "");
+    course.import("./ana --part lab2a");
+    assert_eq!(course.run(""), "ana 7, bo 0");
+}

@@ -28,6 +28,11 @@ pub(super) fn play(seed: u64) -> anyhow::Result<BTreeSet<Ambiguity>> {
         }
     }
     decide(&term, &model).with_context(|| format!("{:?}, after the decisions", term.platform))?;
+    if let Some(machines) = &mut machines
+        && std::fs::exists("machines")?
+    {
+        machines.merge("grades").context("a merge after the decisions")?;
+    }
     Ok(model.students.into_iter().flat_map(|student| student.ambiguities).collect())
 }
 

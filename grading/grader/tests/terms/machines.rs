@@ -17,14 +17,10 @@ pub(super) struct Machines {
 }
 
 impl Machines {
-    /// Every third term has machines.
+    /// Every tenth term has machines, because they make it several times slower.
     pub(super) fn of_term(seed: u64) -> Option<Machines> {
         let mut rng = fastrand::Rng::with_seed(!seed);
-        seed.is_multiple_of(3).then(|| Machines {
-            count: rng.u32(1..=4),
-            are_reused: rng.bool(),
-            rng,
-        })
+        (seed % 10 == 1).then(|| Machines { count: rng.u32(1..=4), are_reused: rng.bool(), rng })
     }
 
     /// Brings `grades` to where this command would.
@@ -54,7 +50,13 @@ impl Machines {
             grade(&command)?;
         }
 
-        let expected = outcomes("alone")?;
+        self.merge("alone")
+    }
+
+    /// Merges the last run once or twice, which must give the grades that are now in this folder.
+    pub(super) fn merge(&mut self, folder: &str) -> anyhow::Result<()> {
+        let expected = outcomes(folder)?;
+        let mut numbers = Vec::from_iter(1..=self.count);
         for _ in 0..self.rng.u8(1..=2) {
             self.rng.shuffle(&mut numbers);
             let folders =

@@ -73,3 +73,7 @@ pub fn flag_failures(class: &Path, matches: &mut MatchedClass) -> anyhow::Result
     }
     Ok(())
 }
+
+pub(crate) fn has_failures(class: &Path) -> anyhow::Result<bool> {
+    Ok(!read(class)?.is_empty())
+}

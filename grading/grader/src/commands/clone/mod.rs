@@ -5,6 +5,7 @@ mod git;
 mod repository;
 
 pub use failures::flag_failures;
+pub(crate) use failures::has_failures;
 
 use crate::cli::CloneArguments;
 use crate::commands::class::{CLASS_LIST, RUBRIC};

@@ -5,13 +5,14 @@ mod update;
 
 use crate::cli::ImportArguments;
 use crate::commands::class::{CLASS_LIST, RUBRIC, TIMES};
+use crate::commands::clone;
 use crate::grades::lock::Lock;
 use crate::grades::questions::{path_option, quote};
 use crate::grades::store::hash;
 use crate::hand_ins::imports::{self, Imported, Imports};
 use crate::hand_ins::table::{self, Table};
 use crate::hand_ins::{self, Class, HandIn, Lists};
-use crate::intake::{self, Format, KnownNames, Reading};
+use crate::intake::{self, Fetches, Format, KnownNames, Reading, Submission};
 use crate::naming;
 use crate::people::{ClassList, Index, Rubric, Times, cells};
 use crate::runner::kit::Kit;
@@ -61,6 +62,14 @@ fn import(kit: &Kit, parts: &[String], arguments: &ImportArguments) -> anyhow::R
         student_files: &kit.student_files,
     };
 
+    // These records are next to the clones, and a run would not find them in the copy.
+    if clone::has_failures(download)? || Fetches::of(&Submission::from_path(download))?.is_some() {
+        bail!(
+            "cannot import {}: the record of its fetches or failed clones would be lost. Pass the \
+             folder with the clones to `cargo grade run` instead",
+            download.display()
+        );
+    }
     let format = match (&arguments.pattern, arguments.from) {
         (Some(pattern), _) => Format::Pattern(pattern.clone()),
         (None, Some(scheme)) => Format::Named(scheme),
@@ -207,9 +216,9 @@ fn report(parts: &[String], lists: Lists<'_>, arguments: &ImportArguments) -> an
         for submission in batch.submissions.iter().filter(|submission| submission.is_listed) {
             if submission.submitted_at.is_none() {
                 untimed.push(&submission.id);
-            }
-            for flag in &submission.flags {
-                note!("{}: {}", submission.id, flag.message);
+                for flag in &submission.flags {
+                    note!("{}: {}", submission.id, flag.message);
+                }
             }
         }
         if !untimed.is_empty() && parts.iter().any(|part| lists.rubric.deadlines.contains_key(part))

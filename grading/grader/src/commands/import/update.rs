@@ -4,7 +4,7 @@
 
 use crate::hand_ins::imports::{Imported, Imports};
 use crate::hand_ins::table::{Column, Table, TableRow};
-use crate::intake::{Flag, SubmissionTime, TimeSource};
+use crate::intake::{Concern, Flag, SubmissionTime, TimeSource};
 use jiff::tz::TimeZone;
 
 /// The table and the record of imports, while a download is added.
@@ -14,31 +14,27 @@ pub(super) struct Update {
     pub(super) rows: Vec<TableRow>,
     pub(super) imports: Imports,
     pub(super) zone: TimeZone,
-    /// Whether the download is one student's work. Its name, such as `raft`, may be anybody's.
+    /// Whether the download is one student's work.
     pub(super) is_single: bool,
 }
 
 impl Update {
     /// Adds an upload for the parts that do not have it yet.
     pub(super) fn add(&mut self, mut new: Imported, is_students_choice: bool) {
-        let mut is_current = true;
+        // A name such as `raft` may be anybody's.
+        let mut may_repeat = !(self.is_single && new.student.is_empty());
         for index in (0..self.imports.rows.len()).rev() {
             let old = self.with_edited_parts(&self.imports.rows[index]);
             if old.submitter != new.submitter || !shares_part(&old, &new) {
                 continue;
             }
-            let has_same_files = old.download == new.download
-                || (is_current && !self.is_single && old.files == new.files);
-            // A student who returns to an earlier upload has made a new choice.
-            is_current = !is_students_choice;
-
-            let (old_time, new_time) = (listed_time(&old), listed_time(&new));
-            let has_other_time = old_time.is_some() && new_time.is_some() && old_time != new_time;
-            let is_deleted = old.download == new.download && self.row_of(&old).is_none();
-            if old.name == new.name && has_same_files && (!has_other_time || is_deleted) {
+            let is_same = old.download == new.download || (may_repeat && is_unchanged(&old, &new));
+            if old.name == new.name && is_same {
                 self.complete(index, &new);
                 new.parts.retain(|part| !old.parts.contains(part));
             }
+            // A student who returns to an earlier upload has made a new choice.
+            may_repeat &= !is_students_choice;
         }
         if !new.parts.is_empty() {
             self.compare_times(&mut new);
@@ -67,7 +63,7 @@ impl Update {
         }
     }
 
-    /// Fills in the student and the listed time that an earlier import of this upload did not know.
+    /// Updates the cells of an earlier import of this upload that staff have not edited.
     fn complete(&mut self, index: usize, new: &Imported) {
         let old = &mut self.imports.rows[index];
         let Some(row) = self.rows.iter().find(|row| row.is_from(old)) else { return };
@@ -77,31 +73,42 @@ impl Update {
             self.table.set(row.index, Column::Student, &new.student);
         }
 
+        // A newer copy of a repository may have more branches.
+        if let (Some(old_time), Some(new_time)) = (&old.submitted, &new.submitted)
+            && new_time.source.is_repository()
+            && new_time.time >= old_time.time
+        {
+            old.download.clone_from(&new.download);
+            old.format.clone_from(&new.format);
+        }
+
         let is_unedited = row.time == old.submitted.as_ref().map(|submitted| submitted.time);
         if let Some(time) = listed_time(new)
-            && listed_time(old).is_none()
+            && listed_time(old) != Some(time)
             && is_unedited
         {
+            // Unless the first list was in doubt, the student may have uploaded the same files again.
+            let first = listed_time(old).filter(|_| !is_stale(old));
+            let doubt =
+                first.map(|first| Flag::other_time(time.time, first.time, "An earlier list"));
+            old.doubts = new.doubts.iter().cloned().chain(doubt).collect();
             old.submitted = Some(time.clone());
-            old.doubts.clone_from(&new.doubts);
             self.set_time(row.index, time);
         }
     }
 
-    /// Records where two lists of times contradict each other.
-    fn compare_times(&mut self, new: &mut Imported) {
-        let Some(time) = listed_time(new).map(|listed| listed.time) else { return };
-        for old in &mut self.imports.rows {
-            let Some(old_time) = listed_time(old).map(|listed| listed.time) else { continue };
-            if old.student != new.student || self.rows.iter().all(|row| !row.is_from(old)) {
-                continue;
-            }
-            if old.download == new.download && old.name == new.name && old_time != time {
-                old.doubts.push(Flag::other_time(old_time, time, "Another list of times"));
-                new.doubts.push(Flag::other_time(time, old_time, "Another list of times"));
-            } else if old.files != new.files && old_time == time {
-                new.doubts.push(Flag::reused_time(time));
-            }
+    /// Records that a list has given the same time to other files of this student.
+    fn compare_times(&self, new: &mut Imported) {
+        let Some(time) = listed_time(new) else { return };
+        let is_reused = self.imports.rows.iter().any(|old| {
+            listed_time(old) == Some(time)
+                && old.student == new.student
+                && (!old.student.is_empty() || old.submitter == new.submitter)
+                && old.files != new.files
+                && self.row_of(old).is_some()
+        });
+        if is_reused {
+            new.doubts.push(Flag::reused_time(time.time));
         }
     }
 
@@ -141,6 +148,22 @@ impl Update {
         self.table.set(index, Column::Time, &time.strftime("%Y-%m-%d %H:%M:%S %:z").to_string());
         self.table.set(index, Column::TimeSource, &submitted.source.to_string());
     }
+}
+
+/// Returns whether two downloads have the same lab files, and no list says that they came twice.
+fn is_unchanged(old: &Imported, new: &Imported) -> bool {
+    let times = listed_time(old).zip(listed_time(new));
+    old.files == new.files && (times.is_none_or(|(old, new)| old == new) || is_stale(old))
+}
+
+/// Returns whether a row's listed time was used for other files before, or precedes the download's.
+fn is_stale(row: &Imported) -> bool {
+    listed_time(row).is_some_and(|listed| {
+        row.doubts.iter().any(|doubt| {
+            *doubt == Flag::reused_time(listed.time)
+                || matches!(doubt.concern, Concern::Lateness { other } if other > Some(listed.time))
+        })
+    })
 }
 
 fn shares_part(left: &Imported, right: &Imported) -> bool {

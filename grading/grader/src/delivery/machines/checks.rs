@@ -69,29 +69,38 @@ fn check_complete(machines: &[Folder], owners: &Owners<'_>) -> anyhow::Result<()
 /// Fails unless all machines have graded a part under the same conditions. A single submission can
 /// lack it, because the student may have skipped that lab.
 fn check_part(part: &String, machines: &[Folder], out: &Folder) -> anyhow::Result<()> {
-    let mut first = None;
-    for machine in machines.iter().filter(|machine| !machine.students.is_empty()) {
-        if !machine.parts().contains(part) && machine.state.conditions(part).is_none() {
+    let mut graded = Vec::new();
+    for machine in machines {
+        // Even a machine without students has a say in the conditions of the merge.
+        if let Some(conditions) =
+            machine.readings.iter().rev().find_map(|own| own.conditions.get(part))
+        {
+            graded.push((machine.to_string(), conditions));
+            continue;
+        }
+        let has_part = machine.parts().contains(part) || machine.state.conditions(part).is_some();
+        if !has_part && !machine.students.is_empty() {
             bail!("{machine} lacks {part}, which other folders have. {SAME_SETTINGS}");
         }
         for (id, student) in &machine.students {
-            let Some(result) = student.parts.get(part) else { continue };
-            // A machine keeps a stronger result of an earlier run.
-            let planned =
-                machine.state.conditions(part).filter(|own| result.conditions.covers(own));
-            let own = planned.unwrap_or(&result.conditions);
-            let name = format!("{id} (in {machine})");
-            let (first_name, conditions) = first.get_or_insert((name.clone(), own));
-            if let Some(difference) = conditions.difference(own) {
-                bail!(
-                    "{first_name} and {name} were graded with different {difference} in {part}. \
-                     {SAME_SETTINGS}"
-                );
-            }
+            graded.extend(
+                student
+                    .parts
+                    .get(part)
+                    .map(|own| (format!("{id} (in {machine})"), &own.conditions)),
+            );
+        }
+    }
+    let Some((first, conditions)) = graded.first() else { return Ok(()) };
+    for (name, own) in &graded {
+        if let Some(difference) = conditions.difference(own) {
+            bail!(
+                "{first} and {name} were graded with different {difference} in {part}. {SAME_SETTINGS}"
+            );
         }
     }
 
-    let is_final = first.is_some_and(|(_, conditions)| conditions.seeds.secret);
+    let is_final = conditions.seeds.secret || out.is_ahead_of(machines, Some(part));
     let mut replaced = out.students.values().filter_map(|student| student.parts.get(part));
     if !is_final && replaced.any(|result| result.conditions.seeds.secret) {
         bail!("{out} contains final grades for {part}, but these are not final. {OTHER_FOLDER}");

@@ -1,10 +1,12 @@
 //! What a merge reads from a grades folder before it writes anything.
 
 use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
+use crate::grades::readings::Reading;
 use crate::grades::record::{PartResult, Student};
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::people::Rubric;
+use jiff::Timestamp;
 use labs::error::CliError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,6 +19,7 @@ pub(super) struct Folder {
     pub(super) members: Vec<Member>,
     pub(super) rubric: Option<Rubric>,
     pub(super) state: RunState,
+    pub(super) readings: Vec<Reading>,
     pub(super) rows: Vec<Row>,
 }
 
@@ -30,8 +33,20 @@ impl Folder {
             rubric: store.read_json(RUBRIC_FILE)?,
             state: RunState::load(&store)?,
             rows: Gradebook::load(&store)?.rows,
+            readings: Reading::load(&store)?,
             store,
         })
+    }
+
+    /// Returns when a run last read a part, or any part for `None`.
+    fn read_at(&self, part: Option<&String>) -> Timestamp {
+        let has_part = |own: &&Reading| part.is_none_or(|part| own.batch.parts.contains(part));
+        self.readings.iter().filter(has_part).map(|own| own.time).max().unwrap_or_default()
+    }
+
+    /// Returns whether this folder has a later run than all of these, which therefore decides.
+    pub(super) fn is_ahead_of(&self, machines: &[Folder], part: Option<&String>) -> bool {
+        machines.iter().all(|machine| machine.read_at(part) < self.read_at(part))
     }
 
     /// Returns the parts that have results.

@@ -15,7 +15,6 @@ use crate::grades::decisions::Decisions;
 use crate::grades::equal_parts::EqualParts;
 use crate::grades::ledger::Ledger;
 use crate::grades::member::SHARD_FILE;
-use crate::grades::readings::Reading;
 use crate::grades::released::Releases;
 use crate::grades::run_notes::RunNotes;
 use crate::grades::run_state::RunState;
@@ -44,9 +43,13 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
         stores.iter().cloned().map(Folder::read).collect::<Result<_, _>>()?;
     let previous = Folder::read(Store::planned(&arguments.out)?)?;
     checks::check(&machines, &previous).map_err(CliError::usage)?;
-    let mut readings = Vec::new();
-    for store in &stores {
-        readings.extend(Reading::load(store)?);
+    let mut readings = Vec::from_iter(machines.iter().flat_map(|machine| machine.readings.clone()));
+    // Decisions are filed under the term's IDs, which the machines could not know.
+    let mut renamed = BTreeMap::new();
+    for reading in &mut readings {
+        let renames = previous.state.names.renames(&reading.batch.submissions);
+        reading.rename(&renames);
+        renamed.extend(renames);
     }
     earlier_kits::add_readings(&machines, &mut readings).map_err(CliError::usage)?;
 
@@ -55,11 +58,11 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     Ledger::record(&out, &previous.rows)?;
     // The folder may have been one machine's, but now it gets the whole class.
     let _ = std::fs::remove_file(out.path.join(SHARD_FILE));
-    RunState::merge(&stores, &out)?;
+    RunState::merge(&stores, &out, &renamed, !previous.is_ahead_of(&machines, None))?;
     Decisions::merge(&stores, &out)?;
     for machine in &machines {
         copy_inputs(machine, &previous)?;
-        copy_secrets(&machine.store, &out)?;
+        copy_secrets(&machine.store, &out, |part| previous.is_ahead_of(&machines, Some(part)))?;
     }
 
     replay::replay(readings, &stores, &out, Kit::discover().ok().as_ref())?;
@@ -97,7 +100,11 @@ fn copy_inputs(machine: &Folder, term: &Folder) -> Result<(), CliError> {
 
 /// Copies the secret seeds, and which tests are published. Published seeds stay published, unless
 /// the machine has graded their part with others.
-fn copy_secrets(store: &Store, out: &Store) -> Result<(), CliError> {
+fn copy_secrets(
+    store: &Store,
+    out: &Store,
+    is_outdated: impl Fn(&String) -> bool,
+) -> Result<(), CliError> {
     let read = |store: &Store| -> Result<BTreeMap<String, Value>, CliError> {
         Ok(store.read_json(seeds::FILE)?.unwrap_or_default())
     };
@@ -106,7 +113,7 @@ fn copy_secrets(store: &Store, out: &Store) -> Result<(), CliError> {
     for (part, new) in read(store)? {
         let old = merged.entry(part.clone()).or_insert(new.clone());
         let differs = old["first"] != new["first"] || old["count"] != new["count"];
-        if used.contains(&part) && (differs || new["published"] == true) {
+        if used.contains(&part) && !is_outdated(&part) && (differs || new["published"] == true) {
             *old = new;
         }
     }
