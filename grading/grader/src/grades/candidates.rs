@@ -83,6 +83,15 @@ impl Candidates<'_> {
         newest: &mut Attempt,
         mut stored: Vec<Attempt>,
     ) -> Result<Vec<Attempt>, CliError> {
+        for id in &self.versions.record.borrow().teammates {
+            for mut old in self.store.attempts(id)? {
+                old.results.parts.retain(|part, _| newest.results.parts.contains_key(part));
+                if !old.results.parts.is_empty() && !old.submitted.source.is_repository() {
+                    stored.push(old);
+                }
+            }
+        }
+        stored.retain(|old| !self.is_retimed(old));
         stored.retain(|old| is_earlier(old, newest) && self.may_return(old, submission, newest));
         let mut timeline = self.versions.record.borrow().timeline.clone();
         let fetches = self.versions.record.borrow().all_fetches(&submission.id, self.store)?;
@@ -107,6 +116,17 @@ impl Candidates<'_> {
         timeline.correct(&fetches);
         attempts.extend(self.select(timeline, &stored, newest)?);
         Ok(attempts)
+    }
+
+    /// Returns whether the list of times now has another time for the files of an earlier upload.
+    fn is_retimed(&self, old: &Attempt) -> bool {
+        let mut listed = self.versions.record.borrow().timeline.uploads.clone();
+        listed.retain(|upload| upload.source == TimeSource::List);
+        let files = old.first_result().map(|result| &result.files);
+        let has_same_files = |upload: &SubmissionTime| {
+            self.versions.read(upload).ok().flatten().is_some_and(|own| Some(&own.files) == files)
+        };
+        !listed.contains(&old.submitted) && listed.iter().any(has_same_files)
     }
 
     /// Returns whether a version that only an earlier run has seen is still a candidate.

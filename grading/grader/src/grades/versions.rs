@@ -12,7 +12,7 @@ use labs::files::Files;
 use labs::student_files::StudentFiles;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The lab files of one commit or upload.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -47,6 +47,8 @@ pub struct Record {
     pub newest: Version,
     /// All versions, with the commits' own dates.
     pub(crate) timeline: Timeline,
+    /// The IDs of teammates' submissions, under which earlier runs may have graded other uploads.
+    pub(crate) teammates: BTreeSet<String>,
     /// The fetches of this clone.
     pub(crate) fetches: Option<Fetches>,
     /// Whether uploads that only an earlier run has seen are no longer candidates.
@@ -114,6 +116,12 @@ impl<'a> Versions<'a> {
                 commits: commits.unwrap_or_default(),
                 uploads: uploads.iter().filter_map(Submission::submitted).collect(),
             },
+            teammates: submission
+                .earlier
+                .iter()
+                .map(|own| own.id.clone())
+                .filter(|id| *id != submission.id)
+                .collect(),
             fetches: Fetches::of(submission)?,
             has_all_uploads: submission.is_listed || submission.is_students_choice(),
             ..Record::default()

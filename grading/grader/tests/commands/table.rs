@@ -280,3 +280,15 @@ fn an_entered_time_survives_another_import_of_one_students_work() {
     course.import("./ana --part lab2a");
     assert_eq!(course.run(""), "ana 7, bo 0");
 }
+
+#[test]
+fn a_teammates_corrected_time_replaces_the_stored_one() {
+    let course = Course::new("id,group\nana,T1\nbo,T1\n");
+    course.write("class/ana/election.rs", "++++++++++");
+    course.write("class/bo/election.rs", "+");
+    course.write("class/times.csv", "id,time\nana,2020-10-01 12:00\nbo,2020-10-09 12:00\n");
+    assert_eq!(course.run("--part lab2a"), "ana 10, bo 10");
+    course.edit("class/times.csv", "10-01", "10-04");
+    assert_eq!(course.run("--part lab2a"), "ana 10?, bo 10?");
+    assert_eq!(course.grade("settle --all lower --grades ./grades"), "ana 7, bo 7");
+}
