@@ -173,20 +173,19 @@ impl<'a> Versions<'a> {
     ) -> Option<bool> {
         let mut record = self.record.borrow_mut();
         let copies = record.copies.entry(part.to_owned()).or_default();
-        if !copies.contains_key(&key(version)) {
-            // Reading only the lab files is much faster.
-            let source = self.source.as_ref()?;
-            let files = match source.upload_at(version) {
-                Some(upload) => intake::extract(upload, source.list).files,
-                None => source
-                    .history
-                    .as_ref()?
-                    .lab_files(version.commit.as_ref()?, source.list)
-                    .ok()?,
-            };
-            copies.insert(key(version), is_solution(part, &files));
+        if let Some(is_copy) = copies.get(&key(version)) {
+            return Some(*is_copy);
         }
-        copies.get(&key(version)).copied()
+
+        // Reading only the lab files is much faster.
+        let source = self.source.as_ref()?;
+        let files = match source.upload_at(version) {
+            Some(upload) => intake::extract(upload, source.list).files,
+            None => {
+                source.history.as_ref()?.lab_files(version.commit.as_ref()?, source.list).ok()?
+            }
+        };
+        Some(*copies.entry(key(version)).or_insert(is_solution(part, &files)))
     }
 }
 

@@ -96,7 +96,7 @@ fn compare_total(row: &Value, expected: &Expected, lowest: i64) -> anyhow::Resul
 fn decide(term: &Term, model: &Model<'_>) -> anyhow::Result<()> {
     for (student, expected) in model.students.iter().enumerate() {
         // These need other input, not a decision.
-        let wrong_input = [Ambiguity::Namesake, Ambiguity::StaleTimes].into();
+        let wrong_input = [Ambiguity::Namesake, Ambiguity::StaleTimes, Ambiguity::TwoLists].into();
         if expected.ambiguities.is_empty() || !expected.ambiguities.is_disjoint(&wrong_input) {
             continue;
         }

@@ -1,5 +1,6 @@
 //! What each student should get, according to the instructors' book. Uses none of the grader's code.
 
+use super::downloads;
 use super::points::{self, Outcome, Version};
 use super::term::{Action, Code, Commit, DAY, Platform, Step, Term, Time, Upload, deadline, head};
 use std::collections::BTreeSet;
@@ -21,6 +22,9 @@ pub(super) enum Ambiguity {
     Namesake,
     /// The class folder has the times of another lab.
     StaleTimes,
+    /// Two downloads are equal to the byte, but their lists of times differ. The student has
+    /// uploaded the same files again, but staff could also be correcting the first list.
+    TwoLists,
 }
 
 /// What is taken at face value.
@@ -50,6 +54,8 @@ pub(super) struct Expected {
 pub(super) struct Model<'a> {
     term: &'a Term,
     fetches: Vec<Time>,
+    /// The lab and the time of each import.
+    imports: Vec<(usize, Time)>,
     /// The uploads in the class folder.
     uploads: Vec<&'a Upload>,
     /// Those that were there during a run of their lab.
@@ -60,13 +66,21 @@ pub(super) struct Model<'a> {
 impl<'a> Model<'a> {
     pub(super) fn new(term: &'a Term) -> Self {
         let students = term.students.iter().map(|_| Expected::default()).collect();
-        Model { term, fetches: Vec::new(), uploads: Vec::new(), seen: Vec::new(), students }
+        Model {
+            term,
+            fetches: Vec::new(),
+            imports: Vec::new(),
+            uploads: Vec::new(),
+            seen: Vec::new(),
+            students,
+        }
     }
 
     pub(super) fn apply(&mut self, step: &Step) {
         match &step.action {
             Action::Fetch => self.fetches.push(step.time),
             Action::Import(lab) => {
+                self.declare_two_lists(*lab, step.time);
                 if self.term.platform == Platform::Gradescope {
                     self.uploads.retain(|upload| upload.lab != *lab);
                 }
@@ -103,6 +117,21 @@ impl<'a> Model<'a> {
 
     pub(super) fn has(&self, ambiguity: Ambiguity) -> bool {
         self.students.iter().any(|student| student.ambiguities.contains(&ambiguity))
+    }
+
+    fn declare_two_lists(&mut self, lab: usize, now: Time) {
+        let term = self.term;
+        for &(_, earlier) in self.imports.iter().filter(|(other, _)| *other == lab) {
+            if downloads::files(term, lab, earlier) != downloads::files(term, lab, now) {
+                continue;
+            }
+            for upload in term.download(lab, now).iter().filter(|upload| upload.time > earlier) {
+                for &student in term.labs[lab].teammates(upload.student) {
+                    self.students[student].ambiguities.insert(Ambiguity::TwoLists);
+                }
+            }
+        }
+        self.imports.push((lab, now));
     }
 
     fn declare_namesakes(&mut self, lab: usize) {
