@@ -118,7 +118,7 @@ fn the_maximum_includes_missing_parts_but_not_excused_ones() {
 fn a_recommended_command_decides_only_its_own_question() {
     let mut ana = row("ana", [NotGraded; 2], "held");
     ana.student = with_lab2b(ana.student, student("", [NotGraded; 2], "the disk is full"));
-    let questions = Gradebook::default().questions(&ana);
+    let questions = Gradebook::default().questions(&ana, None);
     assert_eq!(questions[0].answers[1].command, "cargo grade settle ana zero --part lab2a");
     assert_eq!(questions[1].answers[0].command, "cargo grade settle ana grade --part lab2b");
 }

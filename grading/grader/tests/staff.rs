@@ -233,7 +233,7 @@ fn the_compiler_is_shown_and_results_without_it_still_hold() {
 
     let gradebook = Gradebook { rows: vec![row], ..Gradebook::default() };
     assert!(
-        grader::page::staff(&gradebook, &[String::new()], &[], &[])
+        grader::page::staff(&gradebook, &[String::new()], &[], &[], None)
             .contains("Built with rustc 1.95.0.")
     );
 }
@@ -259,7 +259,7 @@ fn pages_show_the_course_and_times_in_its_zone() {
     assert!(positions.is_sorted(), "{page}");
 
     let gradebook = Gradebook { rows: vec![ana], rubric, ..Gradebook::default() };
-    let page = grader::page::staff(&gradebook, &[String::new()], &[], &[]);
+    let page = grader::page::staff(&gradebook, &[String::new()], &[], &[], None);
     for text in [
         "CS 425",
         "lab2a <small>of 12.5",

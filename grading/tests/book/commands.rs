@@ -9,8 +9,13 @@ pub(crate) fn check_command(command: &str, names: &Names) -> Option<String> {
     // Placeholders that the reader fills in are uppercase.
     let is_placeholder =
         |word: &str| word.len() > 2 && word.bytes().all(|b| b.is_ascii_uppercase());
+    let mut is_quoted = false;
     let words: Vec<&str> = command
-        .split_whitespace()
+        .split(|ch: char| {
+            is_quoted ^= ch == '\'';
+            ch.is_whitespace() && !is_quoted
+        })
+        .filter(|word| !word.is_empty())
         .map(|word| if is_placeholder(word) { "0" } else { word })
         .collect();
     let rest = &words[1..];

@@ -10,14 +10,12 @@ use crate::grades::member::Timing;
 use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab_title};
 pub use crate::grades::row::Row;
 use crate::grades::store::Store;
-use crate::grades::term::Term;
 use crate::grades::{assignment, late_days};
 use crate::intake::{Concern, Submission, TimeSource};
 use crate::people::{Adjustment, Lateness, MatchedClass, Rubric, format_time};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 /// The file that stores the parsed rubric from the last run.
 pub(crate) const RUBRIC_FILE: &str = "rubric.json";
@@ -35,8 +33,6 @@ pub struct Gradebook {
     pub caveats: Vec<String>,
     /// The grades folder, for the commands that messages recommend.
     pub folder: PathBuf,
-    /// The records behind these grades. With them, questions have the points of their answers.
-    pub term: Option<Arc<Term>>,
 }
 
 impl Gradebook {

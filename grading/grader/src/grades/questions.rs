@@ -65,8 +65,9 @@ impl Row {
 }
 
 impl Gradebook {
-    /// Returns the questions about a student's ungraded tests and flags.
-    pub fn questions(&self, row: &Row) -> Vec<Question> {
+    /// Returns the questions about a student's ungraded tests and flags. With the `term`, the answers
+    /// have their points.
+    pub fn questions(&self, row: &Row, term: Option<&Term>) -> Vec<Question> {
         let id = quote(&row.member.id);
         let mut reasons: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         for (name, part) in &row.student.parts {
@@ -79,7 +80,6 @@ impl Gradebook {
             }
         }
 
-        let term = self.term.as_deref();
         let mut questions = Vec::new();
         for (reason, parts) in reasons {
             let options = match reason {
@@ -180,7 +180,9 @@ impl Gradebook {
         for (label, action) in options {
             // Not `&&`: a clone also fails because of other students.
             let command = self.commands(&quote(&row.member.id), parts, &action).join("; ");
-            let after = term.and_then(|term| term.preview(row, parts, &action));
+            let change =
+                |term: &mut Term| parts.iter().try_for_each(|part| term.apply(row, part, &action));
+            let after = term.and_then(|term| term.preview(row, change));
             let outcome = after.map(|after| describe_outcome(row, &after, parts));
             answers.push(Answer { label, command, outcome });
         }

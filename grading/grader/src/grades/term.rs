@@ -2,7 +2,6 @@
 //!
 //! Invariant: [`Term::grades`] is a pure function. It reads no file and no clock, and runs no test.
 
-use crate::grades::actions::Action;
 use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
@@ -76,7 +75,11 @@ impl Gradebook {
 }
 
 impl Term {
-    pub(crate) fn load(store: &Store) -> Result<Term, CliError> {
+    /// Reads a grades folder.
+    ///
+    /// # Errors
+    /// Returns an error if one of its files cannot be read.
+    pub fn load(store: &Store) -> Result<Term, CliError> {
         let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
         rubric.hidden = &rubric.hidden - &store.published_tests()?;
         let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?.entries;
@@ -134,8 +137,12 @@ impl Term {
         closest.unwrap_or(&row.member)
     }
 
-    /// Returns a student's grade after an action in these parts, if that needs no tests to run.
-    pub(super) fn preview(&self, row: &Row, parts: &[&str], action: &Action) -> Option<Row> {
+    /// Returns a student's grade after a `change`, unless that returns `None`.
+    pub(super) fn preview(
+        &self,
+        row: &Row,
+        change: impl Fn(&mut Term) -> Option<()>,
+    ) -> Option<Row> {
         // Copy only this student's results, because a whole class may need decisions.
         let member = self.stored_member(row);
         let ids = member.submissions().chain(row.member.submissions()).collect();
@@ -155,9 +162,7 @@ impl Term {
             term.versions.attempts.insert(id.clone(), self.versions.attempts_of(id).to_vec());
         }
 
-        for part in parts {
-            term.apply(row, part, action)?;
-        }
+        change(&mut term)?;
         term.score_versions();
         let with_copies = term.withhold_matches();
         Some(term.grade(member, row.adjustments.clone(), with_copies.as_ref()))

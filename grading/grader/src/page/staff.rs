@@ -8,6 +8,7 @@ use crate::grades::maxima::Maxima;
 use crate::grades::questions::{Answer, Question};
 use crate::grades::record::{Points, format_points, lab};
 use crate::grades::run_notes::RunNotes;
+use crate::grades::term::Term;
 use crate::html::Html;
 use crate::people::format_time;
 use crate::say::{FULL_LIST, MAX_NAMES};
@@ -73,6 +74,7 @@ pub fn staff(
     links: &[String],
     runs: &[RunNotes],
     equal_parts: &[String],
+    term: Option<&Term>,
 ) -> String {
     let rows = &gradebook.rows;
     let maxima = gradebook.maxima();
@@ -82,7 +84,7 @@ pub fn staff(
     let mut lines = Html::default();
     for (index, row) in rows.iter().enumerate() {
         let mut notes = Html::default();
-        let questions = gradebook.questions(row);
+        let questions = gradebook.questions(row, term);
         if !questions.is_empty() {
             undecided.push(html!(
                 "<h3 id=\"decision-{}\"><a href=\"{}\">{}</a></h3>\n{}",

@@ -98,9 +98,6 @@ pub fn write(store: &Store) -> Result<Gradebook, CliError> {
         gradebook = Gradebook::load(store)?;
         Ledger::record(store, &gradebook.rows)?;
     }
-    if gradebook.rows.iter().any(|row| !gradebook.questions(row).is_empty()) {
-        gradebook.term = Some(Term::load(store)?.into());
-    }
 
     let grades = Grades {
         format: FORMAT_VERSION,
@@ -140,7 +137,9 @@ fn write_staff_pages(
         store.write(&store.path.join(link), page::student_for_staff(row).as_bytes())?;
     }
     let equal_parts = EqualParts::notes(store, &gradebook.rows)?;
-    let page = page::staff(gradebook, &links, &RunNotes::load(store)?, &equal_parts);
+    let has_questions = gradebook.rows.iter().any(|row| !gradebook.questions(row, None).is_empty());
+    let term = has_questions.then(|| Term::load(store)).transpose()?;
+    let page = page::staff(gradebook, &links, &RunNotes::load(store)?, &equal_parts, term.as_ref());
     store.write(&store.path.join(STAFF_PAGE), page.as_bytes())
 }
 

@@ -13,7 +13,7 @@ use grader::sandbox::{Level, Sandbox};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::student_files::StudentFiles;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Mutex;
 
 const ELECTION: &str = "raft/src/core/election.rs";
@@ -48,7 +48,9 @@ fn judge(test: &Test, files: &Files) -> TestResult {
 }
 
 fn kit() -> Kit {
-    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join("commands");
+    let root = raftlab_cargo::target_dir(testkit::workspace_root())
+        .expect("Cargo runs")
+        .join("command-tests");
     std::fs::create_dir_all(&root).expect("the folder is writable");
     let mut tests = Vec::new();
     for part in ["lab1", "lab2a", "lab2b"] {

@@ -79,7 +79,9 @@ impl Class {
 }
 
 fn answers(grades: &Gradebook, student: usize) -> Vec<Answer> {
-    let questions = grades.questions(&grades.rows[student]);
+    let store = grader::grades::store::Store { path: grades.folder.clone() };
+    let term = grader::grades::term::Term::load(&store).expect("the grades are readable");
+    let questions = grades.questions(&grades.rows[student], Some(&term));
     questions.into_iter().flat_map(|question| question.answers).collect()
 }
 

@@ -239,7 +239,8 @@ fn a_new_team_raises_points_at_once_and_lowers_them_only_if_staff_agree() {
     // The row comes first, and its commands work as printed.
     let page = read_text(&term.folder, "staff.html");
     assert!(page.find("reports/pia.html") < page.find("reports/lena.html"), "{page}");
-    let answers = &gradebook.questions(&gradebook.rows[2])[0].answers;
+    let recorded = grader::grades::term::Term::load(&term.store).expect("it is readable");
+    let answers = &gradebook.questions(&gradebook.rows[2], Some(&recorded))[0].answers;
     for (answer, expected) in answers.iter().zip([8.0, 4.0]) {
         let command = &answer.command;
         assert_eq!(answer.outcome, Some(format!("lab2a: {expected}, total: {}", expected + 6.0)));

@@ -48,7 +48,7 @@ pub(super) fn files(work: &Work) -> Files {
     let mut files = Files::new();
     for (lab, code) in work.iter().enumerate() {
         let body = match *code {
-            Code::Stub => "todo!()".to_owned(),
+            Code::Stub => "stub()".to_owned(),
             Code::Own { passes, revision } => {
                 format!("own({revision}, {:?})", test_names(lab, passes))
             }

@@ -68,7 +68,7 @@ slurmctld -D >"$state/controller.log" 2>&1 &
 slurmd -D -N node -d "$state/usr/sbin/slurmstepd" >"$state/node.log" 2>&1 &
 
 section | awk '/^```/ { inside = !inside; next } inside' >grade.sh
-submit=$(quoted 'sbatch grade') resubmit=$(quoted 'sbatch --array') merge=$(quoted 'cargo grade merge')
+submit=$(quoted 'sbatch grade') resubmit=$(quoted 'sbatch --array') merge=$(quoted "cargo grade merge")
 task=${resubmit//[^0-9]/}
 
 # Cancel the task that the book resubmits, once it has started to write. One of the students is in its shard.
