@@ -153,7 +153,7 @@ fn the_rubric_selects_the_team_among_several_groups() {
     assert!(
         ambiguous_list.notes[0].contains(
             "1001 (Zoe Quell) is in `Lab A` and `Team 1`, and one other student is in several"
-        ) && ambiguous_list.notes[0].contains("`teams = \"Team\"`"),
+        ) && ambiguous_list.notes[0].ends_with("to rubric.toml as `teams`"),
         "{ambiguous_list:?}"
     );
     let with_teams = |prefix: &str| Rubric { teams: Some(prefix.to_owned()), ..Rubric::default() };
