@@ -19,9 +19,14 @@ use crate::runner::submission::SubmittedFiles;
 use crate::runner::update::{Update, stale_kept_work};
 use crate::runner::workshop::CourseLimits;
 use anyhow::{Context, ensure};
+use jiff::Timestamp;
 use labs::error::CliError;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The start of each run that has been merged, by part.
+const MERGED_FILE: &str = "merged-runs.json";
+type MergedRuns = BTreeMap<String, BTreeSet<Timestamp>>;
 
 /// Applies the readings of these `machines` to `store`, in the order in which they were made.
 pub(crate) fn replay(
@@ -30,7 +35,8 @@ pub(crate) fn replay(
     store: &Store,
     kit: Option<&Kit>,
 ) -> Result<(), CliError> {
-    let parts = BTreeSet::from_iter(readings.iter().flat_map(|own| own.batch.parts.clone()));
+    let mut merged: MergedRuns = store.read_json(MERGED_FILE)?.unwrap_or_default();
+    let parts = parts_to_replay(&readings, &mut merged, machines, store)?;
     // What the folder has read since then comes after them, so the order of merges does not matter.
     let start = readings.iter().map(|reading| reading.time).min().unwrap_or_default();
     readings.extend(Reading::load(store)?.into_iter().filter(|own| own.time > start));
@@ -55,11 +61,48 @@ pub(crate) fn replay(
 
     // A later run of other parts has the current class list and rules.
     if let Some(Reading { rubric, batch, .. }) = readings.last()
+        && !parts.is_empty()
         && batch.parts.iter().all(|part| !parts.contains(part))
     {
         Gradebook::save_class(store, rubric, &batch.matches, &batch.submissions, &[])?;
     }
-    RunState::finish(store, &parts)
+    RunState::finish(store, &parts)?;
+    store.write_json(&store.path.join(MERGED_FILE), &merged)
+}
+
+/// Adds the readings to those that have been `merged`, and returns the parts that may change. A
+/// machine's folder also has the runs of earlier labs, which one machine would not repeat.
+fn parts_to_replay(
+    readings: &[Reading],
+    merged: &mut MergedRuns,
+    machines: &[Store],
+    store: &Store,
+) -> Result<BTreeSet<String>, CliError> {
+    let mut open = RunState::load(store)?.unfinished;
+    for (part, result) in Gradebook::load(store)?.rows.into_iter().flat_map(|row| row.student.parts)
+    {
+        if result.has_ungraded_tests() {
+            open.insert(part);
+        }
+    }
+    for machine in machines {
+        open.extend(
+            Regraded::load(machine)?.into_iter().flat_map(|own| own.conditions.into_keys()),
+        );
+    }
+
+    let mut parts = BTreeSet::new();
+    for Reading { time, batch, .. } in readings {
+        for part in &batch.parts {
+            // The runs of earlier kits have no time that would tell them apart.
+            let is_new = *time == Timestamp::default()
+                || merged.entry(part.clone()).or_default().insert(*time);
+            if is_new || open.contains(part) {
+                parts.insert(part.clone());
+            }
+        }
+    }
+    Ok(parts)
 }
 
 /// Returns the readings of these parts that no later one supersedes, each for the whole class.
