@@ -33,7 +33,7 @@ pub(super) fn preload(root: &Path) {
         secret_tests: Vec::new(),
         starter: files(&[Code::Stub; 3]),
         cores: Files::new(),
-        student_files: StudentFiles::load(&testkit::workspace_root()).expect("the list is valid"),
+        student_files: StudentFiles::load(testkit::workspace_root()).expect("the list is valid"),
         reference: files(&[Code::Solution; 3]),
         version: "terms".to_owned(),
         stand_in: Some(Box::leak(Box::new(stand_in))),
