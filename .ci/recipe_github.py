@@ -16,7 +16,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
-import yaml  # type: ignore
+import yaml
 
 PAGE = Path(sys.argv[1])
 TEMP = Path(sys.argv[2])

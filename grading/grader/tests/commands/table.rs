@@ -292,3 +292,14 @@ fn a_teammates_corrected_time_replaces_the_stored_one() {
     assert_eq!(course.run("--part lab2a"), "ana 10?, bo 10?");
     assert_eq!(course.grade("settle --all lower --grades ./grades"), "ana 7, bo 7");
 }
+
+#[test]
+fn two_lists_for_one_download_need_a_decision_in_any_order() {
+    let course = Course::new(CLASS);
+    course.write("one/ana/election.rs", "++++++++++");
+    for day in [4, 1, 4] {
+        course.write("times.csv", &format!("id,time\nana,2020-10-0{day} 12:00\n"));
+        course.import("./one --part lab2a --times ./times.csv");
+    }
+    assert_eq!(course.run(""), "ana 7?, bo 0");
+}

@@ -7,6 +7,8 @@ use crate::hand_ins::table::{Column, Table, TableRow};
 use crate::intake::{Concern, Flag, SubmissionTime, TimeSource};
 use jiff::tz::TimeZone;
 
+const EARLIER_LIST: &str = "An earlier list";
+
 /// The table and the record of imports, while a download is added.
 pub(super) struct Update {
     pub(super) table: Table,
@@ -73,10 +75,10 @@ impl Update {
             self.table.set(row.index, Column::Student, &new.student);
         }
 
-        // A newer copy of a repository may have more branches.
+        // Another copy of the same last commit may have more branches.
         if let (Some(old_time), Some(new_time)) = (&old.submitted, &new.submitted)
             && new_time.source.is_repository()
-            && new_time.time >= old_time.time
+            && new_time.time == old_time.time
         {
             old.download.clone_from(&new.download);
             old.format.clone_from(&new.format);
@@ -89,8 +91,7 @@ impl Update {
         {
             // Unless the first list was in doubt, the student may have uploaded the same files again.
             let first = listed_time(old).filter(|_| !is_stale(old));
-            let doubt =
-                first.map(|first| Flag::other_time(time.time, first.time, "An earlier list"));
+            let doubt = first.map(|first| Flag::other_time(time.time, first.time, EARLIER_LIST));
             old.doubts = new.doubts.iter().cloned().chain(doubt).collect();
             old.submitted = Some(time.clone());
             self.set_time(row.index, time);
@@ -159,9 +160,11 @@ fn is_unchanged(old: &Imported, new: &Imported) -> bool {
 /// Returns whether a row's listed time was used for other files before, or precedes the download's.
 fn is_stale(row: &Imported) -> bool {
     listed_time(row).is_some_and(|listed| {
-        row.doubts.iter().any(|doubt| {
-            *doubt == Flag::reused_time(listed.time)
-                || matches!(doubt.concern, Concern::Lateness { other } if other > Some(listed.time))
+        row.doubts.iter().any(|doubt| match doubt.concern {
+            Concern::Lateness { other: Some(other) } => {
+                other > listed.time && *doubt != Flag::other_time(listed.time, other, EARLIER_LIST)
+            }
+            _ => *doubt == Flag::reused_time(listed.time),
         })
     })
 }
