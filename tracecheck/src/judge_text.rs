@@ -4,9 +4,9 @@ use crate::Verdicts;
 use crate::cli::checker::{Checker, Waivers};
 use crate::cli::files::Files;
 use crate::read::ReadError;
-use tracecheck_schema::Header;
+use tracecheck_schema::{Header, server_names};
 
-/// Judges a complete in-memory trace in JSON Lines format, as `tracecheck check` judges one file.
+/// Judges a complete in-memory trace of events or steps, as `tracecheck check` judges one file.
 ///
 /// # Errors
 ///
@@ -19,5 +19,7 @@ pub fn judge_text(text: &str) -> Result<(Header, Verdicts), ReadError> {
     let is_cut = std::iter::from_fn(|| files.next_record())
         .try_for_each(|next| next.map(|(location, record)| checker.push(location, record)))
         .is_err();
-    Ok((header, checker.finish(is_cut, &[]).verdicts))
+    let verdicts = checker.finish(is_cut, &[]).verdicts;
+    server_names::set(&[]);
+    Ok((header, verdicts))
 }

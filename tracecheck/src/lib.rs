@@ -26,6 +26,7 @@
 mod deprecated;
 mod judge_text;
 mod other_formats;
+mod steps;
 mod stopwatch;
 mod tracing_log;
 mod waivers;
@@ -50,8 +51,9 @@ pub use judge_text::judge_text;
 pub use stopwatch::Stopwatch;
 pub use tracecheck_judge::wording::escape_control;
 pub use tracecheck_judge::{
-    End, Judge, LocatedViolation, NotChecked, Offline, Overall, RuleInfo, UnknownRule, Verdict,
-    Verdicts, Violation, Witness, is_from_real_cluster, order, rule, rules, sequence,
+    End, Judge, LocatedViolation, NotChecked, Offline, Overall, RuleClass, RuleInfo, UnknownRule,
+    Verdict, Verdicts, Violation, Warning, Witness, is_from_real_cluster, order, rule, rules,
+    sequence,
 };
 pub use tracecheck_report::{
     ColumnOptions, Overwrite, Overwrites, Subjects, answers, columns, columns_of_run,

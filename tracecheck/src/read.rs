@@ -8,12 +8,12 @@
 
 use crate::text::{NOT_TEXT, Text};
 use crate::tracing_log::{self, Conversion, Entry};
-use crate::{RuleInfo, escape_control, is_from_real_cluster, other_formats, waivers};
+use crate::{RuleInfo, escape_control, is_from_real_cluster, other_formats, steps, waivers};
 use std::io::{BufRead, Read};
 use tracecheck_schema::{Action, Header, Line, LineError, Record, SCHEMA};
 use tracecheck_schema::{read_declared_events, read_line};
 
-pub use tracecheck_report::recording::{NS_PER_LINE, TRACING_KIT};
+pub use tracecheck_report::recording::{NS_PER_LINE, STEPS_KIT, TRACING_KIT};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]
@@ -173,6 +173,11 @@ impl<R: BufRead> Reader<R> {
     pub fn open(mut input: R) -> Result<(Header, Reader<R>), ReadError> {
         if let Some(reason) = input.fill_buf().ok().and_then(other_formats::archive) {
             return Err(ReadError::unsupported(reason));
+        }
+        if steps::has_steps(&mut input) {
+            return Err(ReadError::unsupported(
+                "it has the steps of a Raft, which show no clients; pass it to `tracecheck check`",
+            ));
         }
         let input = Text::new(input);
         let buffer = Vec::new();

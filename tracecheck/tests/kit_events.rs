@@ -5,7 +5,7 @@ use serde_json::json;
 use tracecheck::schema::{Event, Kind, KitEvent, Node};
 
 /// One event of each kind, with its recorded body. Released traces contain these bytes.
-fn examples() -> [(KitEvent, &'static str); 9] {
+fn examples() -> [(KitEvent, &'static str); 10] {
     let (text, model) = ("Pop fails".to_owned(), "Queue".to_owned());
     [
         (
@@ -31,6 +31,7 @@ fn examples() -> [(KitEvent, &'static str); 9] {
             KitEvent::Unanswered { kind: Kind::VoteRequest, from: s(2) },
             r#""raftlab::unanswered","fields":{"from":"s2","kind":"VoteRequest"}"#,
         ),
+        (KitEvent::StateChanged, r#""raftlab::state changed","fields":{}"#),
         (
             KitEvent::Operation { text, model, value: vec![1], invocation: Some(7) },
             r#""Pop fails","fields":{"raftlab::invocation":7,"raftlab::model":"Queue","raftlab::value":[1]}"#,

@@ -315,6 +315,7 @@ fn a_replaced_entry_on_disk_is_accepted_only_after_too_many_unsent_acknowledgeme
         script.write(2, &[(2, 2, 22)]).agree(2, 1, 2, 2);
         script.each(0..count, |script, _| script.agree(2, 1, 2, 1)).reply(2, 1, 2, 2).end()
     };
-    assert!(!violates("D1", &reply_after(KEPT_ACKNOWLEDGEMENTS)));
-    assert!(violates("D1", &reply_after(KEPT_ACKNOWLEDGEMENTS - 1)));
+    const KEPT_REQUESTS: u64 = 32_768;
+    assert!(!violates("D1", &reply_after(KEPT_REQUESTS)));
+    assert!(violates("D1", &reply_after(KEPT_REQUESTS - 1)));
 }

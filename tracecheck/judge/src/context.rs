@@ -19,6 +19,7 @@ mod log;
 mod members;
 mod per_server;
 mod replica;
+mod requests;
 mod server;
 pub mod shards;
 
@@ -28,8 +29,9 @@ pub(crate) use clients::{
 };
 pub(crate) use commits::Commit;
 pub(crate) use disk::{Image, OldDisk, TermAndVote, Write, WriteOrder, splits};
-pub(crate) use links::{Inbox, MAX_SENT_PER_LINK, Request, RequestLookup};
-pub(crate) use log::{EntryLookup, Log, NO_OP, Slot};
+pub(crate) use links::{MAX_SENT_PER_LINK, Request, RequestLookup};
+pub(crate) use log::NO_OP;
+pub use log::{EntryLookup, Log, Slot};
 pub(crate) use members::Members;
 pub(crate) use per_server::PerServer;
 pub(crate) use replica::{ReplacedEntries, Replica};
@@ -37,6 +39,8 @@ pub(crate) use server::{DiskState, RecordedState, ServerView, Step, Trigger};
 
 use crate::coverage::Coverage;
 use crate::order::{Admission, Order, StampError};
+use crate::pairing::{Answer, Pairing};
+use crate::properties::Properties;
 use crate::quorum::ServerSet;
 use crate::wording::pluralize;
 use clusters::InactiveCluster;
@@ -44,11 +48,11 @@ use commits::Commits;
 use disk::Summary;
 use links::Links;
 use raftlab_types::sorted::SortedMap;
-use replica::{Acknowledgement, Moment};
+use replica::{LeaderUpdates, Moment};
 use shards::Shards;
 use tracecheck_schema::{
-    Action, Durability, Event, GroupId, Header, Index, Kind, Node, Record, Server, Stamp, State,
-    Term,
+    Action, Durability, Event, GroupId, Header, Index, Kind, Node, Record, Role, Server, Stamp,
+    State, Term,
 };
 
 /// A VoteRequest record.
@@ -113,6 +117,11 @@ pub(crate) struct Context {
     servers: PerServer<ServerView>,
     replicas: PerServer<Replica>,
     links: Links,
+    pairing: Pairing,
+    /// The request that the current record answers.
+    pub(crate) answer: Option<Answer>,
+    /// The first [`Context::log_mismatch`] at the end of a step.
+    pub(crate) first_log_mismatch: Option<(RecordedState, (Index, Term))>,
     /// The crash count of each server. Crashes are recorded by the network, so they are not ordered
     /// relative to the server's own records, but the n-th crash always ends the n-th incarnation.
     crashes: PerServer<u32>,
@@ -149,12 +158,26 @@ impl Context {
             servers: PerServer::default(),
             replicas: PerServer::default(),
             links: Links::default(),
+            pairing: Pairing::new(Properties::KIT.answers_in_order),
+            answer: None,
+            first_log_mismatch: None,
             crashes: PerServer::default(),
             vote_requests: SortedMap::default(),
             votes: SortedMap::default(),
             gaps: SortedMap::default(),
             tails: SortedMap::default(),
         }
+    }
+
+    /// Replaces the kit's coverage. Must precede the first record.
+    pub(crate) fn set_coverage(&mut self, coverage: Coverage) {
+        self.pairing = Pairing::new(coverage.properties.answers_in_order);
+        self.coverage = coverage;
+    }
+
+    #[inline]
+    pub(crate) fn properties(&self) -> &Properties {
+        &self.coverage.properties
     }
 
     /// Adds the next record. Returns `false` if its stamp is a duplicate or out of order, in which
@@ -196,6 +219,10 @@ impl Context {
             if self.embedded.contains(server) {
                 self.observe_embedded(server, record);
             }
+            if !self.properties().has_contiguous_log {
+                self.compare_log_after_step(server, record);
+            }
+            self.pair(server, record);
             let begins_step = self.update_server(server, record);
             self.update_replica(server, record, begins_step);
         } else if let Event::Crash { server_id } = record.event {
@@ -256,6 +283,38 @@ impl Context {
         }
     }
 
+    /// Compares a server's state with its log, if this record certainly begins its next step.
+    fn compare_log_after_step(&mut self, server: Server, record: &Record) {
+        let is_later = self.server(server).is_some_and(|view| view.t_ns != record.t_ns);
+        let begins_step = matches!(record.event, Event::Recv { .. })
+            || (self.properties().marks_steps && is_later);
+        if begins_step && self.first_log_mismatch.is_none() && self.is_judged(server) {
+            self.first_log_mismatch = self.log_mismatch(server);
+        }
+    }
+
+    /// Returns a server's last state, and the last entry of its writes, if their logs differ.
+    pub(crate) fn log_mismatch(&self, server: Server) -> Option<(RecordedState, (Index, Term))> {
+        let last = self.server(server)?.state?;
+        Some((last, self.differing_log_end(server, &last.state)?))
+    }
+
+    /// Returns the index and term with which a server's writes end, if this state contradicts them.
+    pub(crate) fn differing_log_end(&self, server: Server, state: &State) -> Option<(Index, Term)> {
+        let log = self.log(server).filter(|_| self.coverage.shows_logs())?;
+        let (index, term) = (log.last(), log.term_at(log.last())?);
+        if index > 0 && index <= log.unknown_upto() {
+            return None;
+        }
+
+        // A server with a real disk may put off a write, and a new leader appends in the same step.
+        let may_be_ahead =
+            self.real_disks || (state.role == Role::Leader && !self.properties().marks_steps);
+        let difference = (state.last_term, state.last_index).cmp(&(term, index));
+        let agrees = difference.is_eq() || (difference.is_gt() && may_be_ahead);
+        (!agrees).then_some((index, term))
+    }
+
     /// Updates votes, timeouts and messages from a record. Returns whether the record begins a
     /// step.
     fn update_server(&mut self, server: Server, record: &Record) -> bool {
@@ -264,7 +323,7 @@ impl Context {
         if begins_incarnation {
             *view = ServerView::default();
         }
-        let begins_step = view.observe(record, self.coverage.is_kit);
+        let begins_step = view.observe(record, &self.coverage.properties);
 
         match record.event {
             Event::VoteRequest { term, .. } => {
@@ -279,7 +338,7 @@ impl Context {
             }
             // Another recorder need not repeat in the message whether it grants the vote.
             Event::Send { kind: Kind::VoteReply, term, to, votes_for, .. }
-                if votes_for.is_some() || !self.coverage.is_kit =>
+                if votes_for.is_some() || !self.properties().derives_events =>
             {
                 let candidate = votes_for.unwrap_or(to);
                 if let Some(votes) = self.votes.get_mut(&(term, candidate))
@@ -312,8 +371,12 @@ impl Context {
             };
             let is_first = self.order.incarnations(record.at.node) == 1;
             replica.begin_incarnation(self.real_disks, state, record.at, is_first);
+            // A leader may rely on what a follower confirmed before its restart, as etcd's does.
+            if self.coverage.properties.follows_handouts {
+                replica.leader_updates = LeaderUpdates::default();
+            }
             // A first disk is empty, unless a state or a Restored says otherwise.
-            if is_first && state.is_none() && !self.coverage.is_kit {
+            if is_first && state.is_none() && !self.coverage.properties.records_everything {
                 replica.restore(Image::default(), Moment { at: record.at, position });
             }
         }
@@ -335,41 +398,30 @@ impl Context {
         }
     }
 
-    /// Returns what a record acknowledges, if it is an AppendConfirm or sends a successful reply.
-    fn acknowledgement(&self, server: Server, event: &Event) -> Option<Acknowledgement> {
-        let (Event::AppendConfirm { to, term, match_index: index }
-        | Event::Send { kind: Kind::AppendReply, to, term, match_index: Some(index), .. }) = *event
-        else {
-            return None;
-        };
-
-        let mut ack = Acknowledgement { to, term, index, entry_term: None, leader_commit: 0 };
-        if let Some((_, RequestLookup::Request(request))) = self.current_request(server) {
-            ack.entry_term = request.term_at(index);
-            ack.leader_commit = request.commit;
-        }
-        Some(ack)
-    }
-
     /// Applies a write, a sync, a commit, or an AppendEntries or its acknowledgement.
     fn apply_log_event(&mut self, server: Server, record: &Record) {
         let at = record.at;
         let now = Moment { at, position: self.now.position };
 
-        if let Some(ack) = self.acknowledgement(server, &record.event) {
-            let replica = self.replicas.get_mut(server);
-            if let Event::AppendConfirm { .. } = record.event {
-                return replica.confirm(ack);
+        match record.event {
+            Event::AppendConfirm { term, match_index, .. } => {
+                return self.note_confirmation(server, term, match_index);
             }
-            replica.note_confirmation_sent(ack.to, ack.term, ack.index);
-            // A scripted server may not record its writes, so its acknowledgement counts as the
-            // write.
-            if self.scripted.contains(server) {
-                replica.note_entry(ack.entry_term.unwrap_or(ack.term), ack.index, now);
+            // A scripted server may not record its writes, so its acknowledgement counts as one.
+            Event::Send { kind: Kind::AppendReply, term, match_index: Some(index), .. }
+                if !self.is_judged(server) =>
+            {
+                let entry_term = match self.current_request(server) {
+                    Some((_, RequestLookup::Request(request))) => request.term_at(index),
+                    _ => None,
+                };
+                let replica = self.replicas.get_mut(server);
+                return replica.note_entry(entry_term.unwrap_or(term), index, now);
             }
-            return;
+            _ => {}
         }
 
+        let properties = &self.coverage.properties;
         let write_order = self.write_order();
         let replica = self.replicas.get_mut(server);
         match record.event {
@@ -391,7 +443,9 @@ impl Context {
             Event::LogWrite { term, voted_for, from: 0, .. } => {
                 replica.write(Write::Vote(TermAndVote { term, voted_for }), now);
             }
-            Event::LogWrite { term, voted_for, from, ref entries } if !self.coverage.is_kit => {
+            Event::LogWrite { term, voted_for, from, ref entries }
+                if !properties.writes_in_order =>
+            {
                 replica.write_with_vote(TermAndVote { term, voted_for }, from, entries, now);
             }
             Event::LogWrite { from, ref entries, .. } => {
@@ -401,7 +455,7 @@ impl Context {
             Event::SnapshotWrite { index, term, .. } => {
                 replica.write(Write::Snapshot { index, term }, now);
                 // Only the state shows that another Raft has also discarded a matching log.
-                if !self.coverage.is_kit
+                if !properties.derives_events
                     && self.servers.get_mut(server).step.handles(Kind::InstallRequest)
                     && record.state.is_some_and(|state| state.last_index == index)
                     && replica.written.log.snapshot_index() == index
@@ -514,35 +568,10 @@ impl Context {
         self.servers_seen().filter(has_copy).collect()
     }
 
-    /// Returns the AppendEntries that a server is handling in this step, and its sender.
-    pub(crate) fn current_request(&self, server: Server) -> Option<(Server, RequestLookup<'_>)> {
-        match self.step(server).trigger {
-            Trigger::Message { kind: Kind::AppendRequest, from, cause, .. } => {
-                let find_request = |cause| self.links.find(from, server, cause);
-                Some((from, cause.map_or(RequestLookup::Unrecorded, find_request)))
-            }
-            _ => None,
-        }
-    }
-
-    /// Explains why [`Context::current_request`] may be another request than the one that arrived.
-    /// A recorder that omits the Send of a dropped message shifts all later pairs.
-    pub(crate) fn describe_unpaired_request(&self, server: Server) -> Option<String> {
-        if self.coverage.is_kit {
-            return None;
-        }
-        let (leader, _) = self.current_request(server)?;
-        let unsent = self.links.left_unsent(leader, server)?;
-        Some(format!(
-            "cannot tell which request {server} handled: up to {unsent}, {leader} recorded more \
-             AppendEntry than Send events for it. Record a Send also for a message that is dropped"
-        ))
-    }
-
     /// Whether a follower may confirm this index whatever the request covers, because it is
     /// committed, and every leader has the committed entries. The labs do not allow this.
     pub(crate) fn may_confirm_committed(&self, record: &Record, index: Index) -> bool {
-        if self.coverage.is_kit {
+        if self.properties().follows_handouts {
             return false;
         }
         let Some(state) = record.state else {
@@ -559,15 +588,22 @@ impl Context {
     /// directly after the server's first start. The labs do not allow this.
     pub(crate) fn bootstraps_leader(&self, record: &Record) -> bool {
         let view = record.server().and_then(|server| self.server(server));
-        !self.coverage.is_kit
+        !self.properties().follows_handouts
             && matches!(record.event, Event::CoordElected { .. })
             && self.order.is_first_incarnation(record.at)
             && view.is_some_and(|view| view.follows_start(record.at))
     }
 
+    /// Whether a server is a quorum by itself, in a configuration of its current step.
+    pub(crate) fn is_only_voter(&self, server: Server) -> bool {
+        let alone = ServerSet::from_slice(&[server]);
+        let mut periods = self.members.used_in_step(server).iter();
+        periods.any(|period| period.configuration.shortfall(&alone).is_none())
+    }
+
     /// Returns the order in which the servers' writes reach their disks.
     pub(crate) fn write_order(&self) -> WriteOrder {
-        if self.coverage.is_kit { WriteOrder::Total } else { WriteOrder::PerFile }
+        if self.properties().writes_in_order { WriteOrder::Total } else { WriteOrder::PerFile }
     }
 
     /// Returns the votes that a candidate received in a term.

@@ -4,6 +4,7 @@
 //! recorder may omit a kind of event or an optional field altogether.
 
 use crate::needs::{Detail, LOGS, Need, Occasion, SYNCS};
+use crate::properties::Properties;
 use crate::quorum::ServerSet;
 use crate::survey::Survey;
 use tracecheck_schema::{Action, Record};
@@ -13,8 +14,7 @@ use tracecheck_schema::{Action, Record};
 pub(crate) struct Coverage {
     /// One bit for each action that is recorded, whether or not it occurs.
     actions: u128,
-    /// Whether the kit wrote the trace.
-    pub(crate) is_kit: bool,
+    pub(crate) properties: Properties,
     /// Whether the header lists SystemReady, which is otherwise optional.
     pub(crate) promises_readiness: bool,
     /// Whether [`LOGS`] is met, which rules ask for many records.
@@ -49,7 +49,7 @@ impl Coverage {
     pub(crate) fn kit() -> Coverage {
         Coverage {
             actions: u128::MAX,
-            is_kit: true,
+            properties: Properties::KIT,
             promises_readiness: false,
             shows_logs: true,
             survey: Box::default(),
@@ -62,12 +62,20 @@ impl Coverage {
         declared: Option<&[Action]>,
         has_real_disks: bool,
         scripted: ServerSet,
+        properties: Properties,
     ) -> Coverage {
         let mut survey = Box::new(Survey::new(scripted));
         survey.note_if(has_real_disks, Occasion::RealDisks);
+        survey.note_if(!properties.marks_steps, Occasion::UnmarkedSteps);
+        if properties.marks_steps {
+            // Steps have these whenever they apply. Rule E10 tries every reason for a refusal.
+            for detail in [Detail::VotedFor, Detail::MatchIndex, Detail::Says, Detail::Reason] {
+                survey.show_if(true, detail);
+            }
+        }
         Coverage {
             actions: bits(declared.unwrap_or(Action::DESIGN)),
-            is_kit: false,
+            properties,
             promises_readiness: declared
                 .is_some_and(|actions| actions.contains(&Action::SystemReady)),
             shows_logs: false,
@@ -96,12 +104,12 @@ impl Coverage {
     /// Whether this detail is recorded.
     #[inline]
     pub(crate) fn shows(&self, detail: Detail) -> bool {
-        self.is_kit || !self.survey.omits(detail)
+        self.properties.records_everything || !self.survey.omits(detail)
     }
 
     /// Whether the lines of a single file are in the order in which things happened.
     pub(crate) fn is_ordered(&self) -> bool {
-        self.is_kit || !self.survey.shows(Occasion::Unordered)
+        self.properties.records_everything || !self.survey.shows(Occasion::Unordered)
     }
 
     /// Whether the trace shows when writes reach the disk.
@@ -117,7 +125,7 @@ impl Coverage {
 
     /// Whether the trace meets a need. It is not cached.
     pub(crate) fn meets(&self, need: Need) -> bool {
-        self.is_kit || self.missing(&[need], &[], Extent::Part).is_empty()
+        self.properties.records_everything || self.missing(&[need], &[], Extent::Part).is_empty()
     }
 
     /// Returns the names of what the trace lacks for checking a rule to this extent. The whole

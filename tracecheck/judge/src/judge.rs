@@ -7,9 +7,10 @@
 
 use crate::context::Context;
 use crate::coverage::{Coverage, Extent};
+use crate::properties::Properties;
 use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
 use crate::rules::{UnknownRule, design, handling, rules};
-use crate::verdict::{NotChecked, Verdict, Verdicts, Violation};
+use crate::verdict::{NotChecked, Verdict, Verdicts, Violation, Warning};
 use crate::wording::pluralize;
 use raftlab_types::sorted::SortedMap;
 use std::cell::RefCell;
@@ -95,7 +96,7 @@ impl ActiveRule {
 
     /// Says what the trace lacks if the rule may have overlooked a violation.
     fn unchecked_part(&self, coverage: &Coverage) -> Option<NotChecked> {
-        if coverage.is_kit || self.tally.failure.is_some() {
+        if coverage.properties.records_everything || self.tally.failure.is_some() {
             return None;
         }
         let missing = coverage.missing(self.info.needs, self.info.events(), Extent::Whole);
@@ -156,10 +157,14 @@ impl Judge {
     }
 
     /// Creates the coverage of another recorder, before any of its records are known.
-    pub(crate) fn empty_coverage(&self, declared: Option<&[Action]>) -> Coverage {
+    pub(crate) fn empty_coverage(
+        &self,
+        declared: Option<&[Action]>,
+        properties: Properties,
+    ) -> Coverage {
         let servers = self.cx.all_servers.iter().copied();
         let scripted = servers.filter(|server| !self.cx.is_judged(*server)).collect();
-        Coverage::new(declared, self.cx.real_disks, scripted)
+        Coverage::new(declared, self.cx.real_disks, scripted, properties)
     }
 
     /// Keeps only the rules that can be checked with these events. Must precede the first record.
@@ -178,7 +183,7 @@ impl Judge {
             }
             self.active.push(active);
         }
-        self.cx.coverage = coverage;
+        self.cx.set_coverage(coverage);
         self.rules_by_action = index_by_action(&self.active, &self.cx);
     }
 
@@ -192,6 +197,13 @@ impl Judge {
     pub(crate) fn with_lost_tails(mut self) -> Judge {
         self.cx.lost_tails = true;
         self
+    }
+
+    /// Makes departures from convention warnings.
+    pub(crate) fn enable_warnings(&mut self) {
+        for active in &mut self.active {
+            active.tally.warns = Some(active.info.class());
+        }
     }
 
     /// Accepts servers that skip incarnations.
@@ -276,13 +288,17 @@ impl Judge {
     pub(crate) fn finish_with_context(mut self, end: End) -> (Verdicts, Context) {
         let mut verdicts = Vec::with_capacity(self.active.len());
         let mut partly_checked = Vec::new();
+        let mut warnings = Vec::new();
         for mut active in self.active.drain(..) {
             active.finish(&mut self.cx, end);
             partly_checked.extend(active.unchecked_part(&self.cx.coverage));
+            if let Some(failure) = &active.tally.warning {
+                warnings.push(Warning { violation: Violation::new(active.info, failure) });
+            }
             verdicts.push((active.info, verdict(&self.cx, end, &active)));
         }
         let not_checked = self.not_checked;
-        (Verdicts { verdicts, waived: Vec::new(), partly_checked, not_checked }, self.cx)
+        (Verdicts { verdicts, waived: Vec::new(), partly_checked, not_checked, warnings }, self.cx)
     }
 }
 
@@ -297,6 +313,8 @@ fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
 
     if let Some(violation) = active.violation() {
         Verdict::Fail(violation)
+    } else if end == End::Truncated && cx.properties().marks_steps {
+        Verdict::Unknown(format!("steps are missing; {} in those before them", summarize()))
     } else if end == End::Truncated {
         Verdict::Unknown(format!("the trace ends without RunEnd; {} up to that point", summarize()))
     } else if let Some(reason) = &tally.unknown {

@@ -7,6 +7,7 @@
 //! sees every record of every simulated run, and is therefore optimised in every student's first
 //! build. Code that only reads or displays traces belongs in `tracecheck`.
 
+mod class;
 mod context;
 mod coverage;
 mod deprecated;
@@ -14,6 +15,7 @@ mod findings;
 mod judge;
 mod needs;
 mod offline;
+mod properties;
 mod quorum;
 mod rule;
 mod rules;
@@ -23,10 +25,15 @@ mod verdict;
 pub mod cells;
 pub mod linear;
 pub mod order;
+#[doc(hidden)]
+pub mod pairing;
 pub mod placement;
 pub mod sequence;
 pub mod wording;
 
+pub use class::RuleClass;
+#[doc(hidden)]
+pub use context::{EntryLookup, Log, Slot};
 pub use context::{is_from_real_cluster, op_of, shards};
 #[doc(hidden)]
 pub use findings::Finding;
@@ -36,4 +43,4 @@ pub use offline::Conclusion;
 pub use offline::{LocatedViolation, Offline};
 pub use rule::{End, RuleInfo, Witness};
 pub use rules::{UnknownRule, rule, rules};
-pub use verdict::{NotChecked, Overall, Verdict, Verdicts, Violation};
+pub use verdict::{NotChecked, Overall, Verdict, Verdicts, Violation, Warning};

@@ -47,6 +47,10 @@ pub(crate) enum Detail {
     Says,
     /// The `reason` of refusals.
     Reason,
+    /// The timers that a message resets.
+    Timers,
+    /// The `digest` of snapshots, which is 0 if it is not recorded.
+    Digests,
 }
 
 impl Detail {
@@ -65,6 +69,8 @@ impl Detail {
             Detail::MatchIndex => "Send.matchIndex",
             Detail::Says => "says",
             Detail::Reason => "reason",
+            Detail::Timers => "timers",
+            Detail::Digests => "digest",
         }
     }
 }
@@ -80,6 +86,8 @@ pub(crate) enum Occasion {
     Scripted,
     /// The order of the lines need not be the order in which things happened.
     Unordered,
+    /// Only its events show where a step begins.
+    UnmarkedSteps,
     /// A server receives a message from another.
     Delivery,
     /// A server becomes a candidate because of a pre-vote.
@@ -118,6 +126,9 @@ pub(crate) const CAUSES: Need = Shows(Detail::Causes);
 
 /// The arrival of each message, which also shows where a step begins.
 pub(crate) const ARRIVALS: Need = Events(&[Action::Recv]);
+
+/// Where a step begins that no message causes.
+pub(crate) const TIMEOUTS: Need = If(Occasion::UnmarkedSteps, &[Events(&[Action::CoordFail])]);
 
 /// The link from an answer to the contents of its AppendEntries.
 pub(crate) const REQUESTS: Need =

@@ -7,8 +7,10 @@
 use crate::coverage::Coverage;
 use crate::findings::{Finding, earliest_first};
 use crate::judge::Judge;
+use crate::properties::Properties;
 use crate::rule::{End, RuleInfo, Wants, Witness};
 use crate::rules::design::is_design_rule;
+use crate::rules::{is_about_steps, rules};
 use crate::sequence::Sequencer;
 use crate::verdict::{Verdict, Verdicts, Violation};
 use tracecheck_schema::{Action, Event, Failed, Header, Record, Stamp};
@@ -101,8 +103,25 @@ impl Offline {
     /// record: see [`Verdicts::not_checked`]. It records the events that occur in it, and either
     /// those that its header has `declared` or those of the design. The trace is kept in memory.
     pub fn for_other_recorder(mut self, declared: Option<&[Action]>) -> Offline {
-        let coverage = self.judge.empty_coverage(declared);
+        let coverage = self.judge.empty_coverage(declared, Properties::default());
         self.deferred = Some(Deferred { coverage, records: Vec::new() });
+        self
+    }
+
+    /// Like [`Offline::for_other_recorder`], for the events that were derived from recorded steps.
+    #[doc(hidden)]
+    pub fn for_steps(mut self, declared: &[Action]) -> Offline {
+        for rule in rules().iter().filter(|rule| !is_about_steps(rule.id)) {
+            self.judge = self.judge.without(rule.id);
+        }
+        let coverage = self.judge.empty_coverage(Some(declared), Properties::of_steps());
+        self.deferred = Some(Deferred { coverage, records: Vec::new() });
+        self
+    }
+
+    /// Reports violations on which safety does not rest as [warnings](Verdicts::warnings).
+    pub fn with_warnings(mut self) -> Offline {
+        self.judge.enable_warnings();
         self
     }
 

@@ -8,6 +8,7 @@
 //! reports each as met, as violated (a `Failure`), or as unknown if the trace does not show
 //! enough. A failure's *witnesses* are the records that prove it.
 
+use crate::class::RuleClass;
 use crate::context::Context;
 use crate::needs::Need;
 use std::fmt;
@@ -54,6 +55,11 @@ impl RuleInfo {
             needs: &[],
             make,
         }
+    }
+
+    /// Returns whether Raft's safety rests on the rule.
+    pub fn class(&self) -> RuleClass {
+        RuleClass::of(self.id)
     }
 
     /// Returns the events that the rule judges, or an empty slice if it needs all events.
@@ -160,6 +166,10 @@ pub(crate) struct Tally {
     pub(crate) unknown: Option<String>,
     /// The first violation.
     pub(crate) failure: Option<Box<Failure>>,
+    /// The rule's class, if departures from convention are only warnings.
+    pub(crate) warns: Option<RuleClass>,
+    /// The first warning. The rule goes on after it, because a violation may follow.
+    pub(crate) warning: Option<Box<Failure>>,
 }
 
 impl Tally {
@@ -175,7 +185,10 @@ impl Tally {
 
     /// Reports a violation.
     pub(crate) fn fail(&mut self, failure: Failure) {
-        self.failure.get_or_insert_with(|| Box::new(failure));
+        let is_warning =
+            self.warns.is_some_and(|class| class == RuleClass::Convention || failure.is_convention);
+        let first = if is_warning { &mut self.warning } else { &mut self.failure };
+        first.get_or_insert_with(|| Box::new(failure));
     }
 
     /// Reports a violation, unless missing records could disprove it. `missing` describes the
@@ -219,6 +232,7 @@ pub(crate) struct Failure {
     /// Whether the violation can lose acknowledged data. `None` means that the rule's default
     /// applies.
     pub(crate) loses_data: Option<bool>,
+    is_convention: bool,
 }
 
 impl Failure {
@@ -229,12 +243,23 @@ impl Failure {
             expected: expected.into(),
             witnesses: Vec::new(),
             loses_data: None,
+            is_convention: false,
         }
     }
 
     /// Overrides the rule's default for whether this violation can lose acknowledged data.
     pub(crate) fn with_data_loss(self, loses_data: bool) -> Failure {
         Failure { loses_data: Some(loses_data), ..self }
+    }
+
+    /// Marks a departure from the paper on which safety does not rest.
+    pub(crate) fn convention(self) -> Failure {
+        self.convention_if(true)
+    }
+
+    /// Like [`Failure::convention`], if the violation is harmless in this case.
+    pub(crate) fn convention_if(self, is_harmless: bool) -> Failure {
+        Failure { is_convention: is_harmless, ..self }
     }
 
     /// Adds a witness record. The record that completes the violation comes last.

@@ -84,7 +84,7 @@ impl Survey {
         }
     }
 
-    fn show_if(&mut self, condition: bool, detail: Detail) {
+    pub(crate) fn show_if(&mut self, condition: bool, detail: Detail) {
         self.details.insert_if(condition, detail as u32);
     }
 
@@ -107,6 +107,8 @@ impl Survey {
             Event::VoteReject { reason, .. } | Event::PreVoteReject { reason, .. } => {
                 self.show_if(reason.is_some(), Detail::Reason);
             }
+            Event::Recv { ref armed, .. } => self.show_if(!armed.is_empty(), Detail::Timers),
+            Event::SnapshotWrite { digest, .. } => self.show_if(digest != 0, Detail::Digests),
             Event::Logged { .. } if record.event.as_change_done().is_some() => {
                 self.has_reported_change = true;
                 self.show_if(record.cause.is_some(), Detail::ChangeCauses);
@@ -251,6 +253,8 @@ impl Survey {
                 may_accept && was_sent(Kind::AppendReply)
             }
             Detail::Reason => self.contains_any(&[Action::VoteReject, Action::PreVoteReject]),
+            Detail::Timers => self.contains(Action::Recv),
+            Detail::Digests => self.contains(Action::SnapshotWrite),
         }
     }
 

@@ -23,7 +23,7 @@ pub struct Violation {
 
 impl Violation {
     pub(crate) fn new(rule: &'static RuleInfo, failure: &Failure) -> Violation {
-        let Failure { message, expected, witnesses, loses_data } = failure.clone();
+        let Failure { message, expected, witnesses, loses_data, .. } = failure.clone();
         let loses_data = loses_data.unwrap_or_else(|| protects_data(rule.id));
         Violation { rule, sentence: message, witnesses, expected: Some(expected), loses_data }
     }
@@ -33,6 +33,14 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.rule.id, self.sentence)
     }
+}
+
+/// A departure from the paper on which Raft's safety does not rest.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Warning {
+    /// The rule's first such violation.
+    pub violation: Violation,
 }
 
 /// The verdict on one rule in one run.
@@ -77,6 +85,7 @@ pub struct Verdicts {
     pub(crate) verdicts: Vec<(&'static RuleInfo, Verdict)>,
     pub(crate) not_checked: Vec<NotChecked>,
     pub(crate) partly_checked: Vec<NotChecked>,
+    pub(crate) warnings: Vec<Warning>,
 }
 
 impl Verdicts {
@@ -105,6 +114,11 @@ impl Verdicts {
     /// trace's recorder does not write.
     pub fn partly_checked(&self) -> &[NotChecked] {
         &self.partly_checked
+    }
+
+    /// Returns the [warnings](crate::Offline::with_warnings), which change no verdict.
+    pub fn warnings(&self) -> &[Warning] {
+        &self.warnings
     }
 
     /// Returns the verdict on one rule, or `None` if the rule was not judged.

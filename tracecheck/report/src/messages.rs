@@ -1,7 +1,7 @@
 //! Links arrivals to their causes, and detects lost messages and heartbeats. No rule depends on
 //! this.
 
-use crate::recording::{MAX_STEP_NS, Recording, TRACING_KIT};
+use crate::recording::{MAX_STEP_NS, Recording, STEPS_KIT, TRACING_KIT};
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, Event, Header, Index, Kind, Node, Record, Server, Stamp, Term};
@@ -26,8 +26,9 @@ pub fn causes(records: &[Record]) -> Vec<Option<usize>> {
 /// Returns the index of the first record of each record's step: what a node does for one input.
 pub fn steps(header: &Header, records: &[Record]) -> Vec<usize> {
     // The kit gives all records of a step the same time. Line numbers show no steps at all.
-    let has_equal_times =
-        header.is_from_kit() || header.kit == TRACING_KIT || header.servers.is_empty();
+    let has_equal_times = header.is_from_kit()
+        || [STEPS_KIT, TRACING_KIT].contains(&&*header.kit)
+        || header.servers.is_empty();
     let mut previous_of: FxHashMap<Node, usize> = FxHashMap::default();
     let mut steps: Vec<usize> = Vec::with_capacity(records.len());
     for (index, record) in records.iter().enumerate() {

@@ -138,6 +138,7 @@ fn protocol_phrase(event: &Event) -> Option<String> {
         Event::NodeStart {} => "starts".to_owned(),
         Event::Logged { name, fields, .. } => match KitEvent::decode(event) {
             Some(KitEvent::Rules { .. }) => "states the rules".to_owned(),
+            Some(KitEvent::StateChanged) => "changes its state".to_owned(),
             Some(KitEvent::Settled) => "the test ends".to_owned(),
             Some(KitEvent::Gone { server }) => format!("✗ {server} is gone for good"),
             Some(KitEvent::Tracer { node, identity }) => format!("{node} is the tracer {identity}"),

@@ -7,6 +7,9 @@ use tracecheck_schema::{Action, Event, Header, Record, Trace};
 /// The `kit` in the header of a converted DistributedClocks log.
 pub const TRACING_KIT: &str = "DistributedClocks/tracing";
 
+/// The `kit` in the header of the events that were derived from recorded steps.
+pub const STEPS_KIT: &str = "recorded steps";
+
 /// A DistributedClocks log has no times, so each line counts as one second.
 pub const NS_PER_LINE: u64 = 1_000_000_000;
 

@@ -1,6 +1,7 @@
 //! Nodes (the writers of records) and stamps (the IDs of records).
 
 use crate::Server;
+use raftlab_types::server_names;
 use serde::{Deserialize, Serialize};
 use serde_core::{Deserializer, Serializer, de};
 use std::fmt;
@@ -92,6 +93,9 @@ impl FromStr for Node {
     type Err = ParseNodeError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if let Some(server) = server_names::find(text) {
+            return Ok(Node::Server(server));
+        }
         let parse_number = |digits: &str| -> Option<u32> {
             let canonical = !digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit());
             if canonical { digits.parse().ok() } else { None }

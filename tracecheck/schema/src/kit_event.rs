@@ -18,6 +18,7 @@ const TRACER: &str = "raftlab::tracer";
 const WRITE_EXECUTED: &str = "raftlab::write executed";
 const KEY_CHANGED: &str = "raftlab::key changed";
 const UNANSWERED: &str = "raftlab::unanswered";
+const STATE_CHANGED: &str = "raftlab::state changed";
 
 const MODEL_FIELD: &str = "raftlab::model";
 const VALUE_FIELD: &str = "raftlab::value";
@@ -47,6 +48,8 @@ pub enum KitEvent {
     /// The invocation of an operation on a project's model, or the response if `invocation` is set.
     /// `text` is the event's name.
     Operation { text: String, model: String, value: Vec<u8>, invocation: Option<u64> },
+    /// A recorded step has changed a server's state, and has no other event.
+    StateChanged,
 }
 
 /// The reference entry for one of the kit's additions.
@@ -129,6 +132,12 @@ impl KitEvent {
             fields: &[("kind", "the kind of request"), ("from", "its sender")],
         },
         KitEventKind {
+            name: STATE_CHANGED,
+            is_field: false,
+            description: "A recorded step has changed a server's state, and has no other event.",
+            fields: &[],
+        },
+        KitEventKind {
             name: MODEL_FIELD,
             is_field: true,
             description: "A client invokes an operation on a project's model, or receives its \
@@ -175,6 +184,7 @@ impl KitEvent {
                 (GONE.to_owned(), vec![("server", server.to_string().into())])
             }
             KitEvent::Settled => (SETTLED.to_owned(), Vec::new()),
+            KitEvent::StateChanged => (STATE_CHANGED.to_owned(), Vec::new()),
             KitEvent::Rules { rules } => (RULES.to_owned(), vec![("rules", rules)]),
             KitEvent::Tracer { node, identity } => {
                 let fields = vec![("node", node.to_string().into()), ("identity", identity.into())];
@@ -221,6 +231,7 @@ impl KitEvent {
             }
             GONE => KitEvent::Gone { server: text("server")?.parse().ok()? },
             SETTLED => KitEvent::Settled,
+            STATE_CHANGED => KitEvent::StateChanged,
             RULES => {
                 let rules = fields.get("rules").cloned();
                 KitEvent::Rules { rules: rules.unwrap_or(Value::Array(Vec::new())) }

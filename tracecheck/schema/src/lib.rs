@@ -31,6 +31,8 @@ pub use id::{Node, ParseNodeError, Stamp};
 pub use kit_event::{KitEvent, KitEventKind};
 pub use line::{Line, LineError, read_declared_events, read_line, write_header, write_record};
 pub use message::{Kind, KvKind, RejectReason, Says};
+#[doc(hidden)]
+pub use raftlab_types::server_names;
 pub use raftlab_types::{Durability, Index, Role, Server, Term, Timer};
 pub use raftlab_types::{GroupId, Layout, SHARDS, Shard, ShardConfig, shard_of};
 pub use raftlab_types::{KvCall, KvOutcome, Op, Quoted, client_ids};

@@ -10,7 +10,7 @@ use super::{Color, Status};
 use crate::answers::Inquiry;
 use crate::columns::Margin;
 use crate::explain::explain_with_margin;
-use crate::read::TRACING_KIT;
+use crate::read::{NS_PER_LINE, STEPS_KIT, TRACING_KIT};
 use crate::schema::{Header, Record, Stamp};
 use crate::{
     ColumnOptions, LocatedViolation, Overall, Overwrite, Overwrites, RuleInfo, Stopwatch, Verdict,
@@ -207,6 +207,7 @@ fn judge(run: &Run, waivers: &Waivers, rules: &'static [Rule]) -> Report {
         return Report::unjudged(name, paths, problem, Status::Unknown);
     }
 
+    let file_notes = files.into_notes();
     let Checked { verdicts, violations, earliest_first, notes, records: project_records } =
         checker.finish(problem.is_some(), rules);
     let status = match (verdicts.overall(), &problem) {
@@ -216,6 +217,7 @@ fn judge(run: &Run, waivers: &Waivers, rules: &'static [Rule]) -> Report {
         (Overall::Pass, None) => Status::Pass,
     };
 
+    let notes = [file_notes, notes].concat();
     let evidence = find_evidence(run, &verdicts);
     let mut stopwatch = Stopwatch::default();
     let project_records =
@@ -232,7 +234,7 @@ fn judge(run: &Run, waivers: &Waivers, rules: &'static [Rule]) -> Report {
     Report {
         name,
         paths: paths.to_vec(),
-        notes: [files.notes, notes].concat(),
+        notes,
         problem: problem.map(|(message, _)| message),
         judgement: Some(judgement),
         status,
@@ -241,10 +243,11 @@ fn judge(run: &Run, waivers: &Waivers, rules: &'static [Rule]) -> Report {
 
 /// Rereads the files to find the witness records, because the judge does not store records.
 fn find_evidence(run: &Run, verdicts: &Verdicts) -> Evidence {
-    let witnesses = verdicts.failed().flat_map(|violation| &violation.witnesses);
+    let warnings = verdicts.warnings().iter().map(|warning| &warning.violation);
+    let witnesses = verdicts.failed().chain(warnings).flat_map(|violation| &violation.witnesses);
     let stamps: BTreeSet<Stamp> = witnesses.map(|witness| witness.at).collect();
     let mut evidence = Evidence::default();
-    if stamps.is_empty() || !run.paths.iter().all(|path| input::is_regular_file(path)) {
+    if stamps.is_empty() || !run.paths.iter().all(|path| input::can_reopen(path)) {
         return evidence;
     }
 
@@ -252,7 +255,12 @@ fn find_evidence(run: &Run, verdicts: &Verdicts) -> Evidence {
     let mut stopwatch = Stopwatch::default();
     let mut overwrites = Overwrites::default();
     while let Some(Ok((location, record))) = files.next_record() {
-        let record = stopwatch.convert(record);
+        let mut record = stopwatch.convert(record);
+        if files.has_steps() {
+            // Show the user's own lines in place of the times.
+            let (_, line) = split_location(location);
+            record.t_ns = line.saturating_mul(NS_PER_LINE);
+        }
         let overwrite = overwrites.observe(&record);
         if stamps.contains(&record.at) {
             if let Some(overwrite) = overwrite {
@@ -267,10 +275,14 @@ fn find_evidence(run: &Run, verdicts: &Verdicts) -> Evidence {
     evidence
 }
 
-/// Lists the waived rules in parentheses. Returns nothing if there are none.
+/// Lists the rules with warnings and the waived ones in parentheses, if there are any.
 pub fn describe_waivers(verdicts: &Verdicts) -> String {
-    let ids: Vec<&str> = verdicts.waived().iter().map(|rule| rule.id).collect();
-    if ids.is_empty() { String::new() } else { format!(" (waived: {})", ids.join(" ")) }
+    let warned = verdicts.warnings().iter().map(|warning| warning.violation.rule.id).collect();
+    let waived = verdicts.waived().iter().map(|rule| rule.id).collect();
+    let list = |title: &str, ids: Vec<&str>| {
+        if ids.is_empty() { String::new() } else { format!(" ({title}: {})", ids.join(" ")) }
+    };
+    list("warnings", warned) + &list("waived", waived)
 }
 
 /// Prints one line per file.
@@ -304,10 +316,11 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     let label = report.status.label();
     let coverage = describe_coverage(&judgement.verdicts) + &describe_waivers(&judgement.verdicts);
     out.line(&format!("{}: {}{coverage}", report.name, label.to_uppercase()))?;
+    let has_steps = judgement.header.kit == STEPS_KIT;
+    let seed = if has_steps { String::new() } else { format!(", seed {}", run.seed) };
     out.line(&format!(
-        "  run {}, seed {}, {} servers, {} records",
+        "  run {}{seed}, {} servers, {} records",
         run.name,
-        run.seed,
         servers.len(),
         judgement.record_count
     ))?;
@@ -316,7 +329,7 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         out.line("  To check the results of its clients, run `tracecheck linearizable` on it.")?;
     }
 
-    let margin = if is_tracing_log { Margin::Lines } else { Margin::Seconds };
+    let margin = if is_tracing_log || has_steps { Margin::Lines } else { Margin::Seconds };
     let mut explained = BTreeSet::new();
     for violation in &judgement.earliest_first {
         // Skip a DS rule if an earlier rule failed at the same record, because the DS rule often
@@ -325,7 +338,10 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         if !is_new_record && violation.rule.id.starts_with("DS") {
             continue;
         }
-        print_violation(report, judgement, violation, margin, out)?;
+        print_violation(report, judgement, violation, "", margin, out)?;
+    }
+    for warning in judgement.verdicts.warnings() {
+        print_violation(report, judgement, &warning.violation, " warning", margin, out)?;
     }
 
     let inquiry = Inquiry::new(&judgement.header, &judgement.project_records);
@@ -343,21 +359,31 @@ fn print_violation(
     report: &Report,
     judgement: &Judgement,
     violation: &Violation,
+    label: &str,
     margin: Margin,
     out: &mut Output,
 ) -> anyhow::Result<()> {
     match judgement.location(violation) {
         Some(location) => {
             let (path, line) = report.file_and_line(location);
-            out.line(&format!("\n{path}, line {line}:"))?;
+            out.line(&format!("\n{path}, line {line}:{label}"))?;
         }
-        None => out.line(&format!("\n{}:", report.name))?,
+        None => out.line(&format!("\n{}:{label}", report.name))?,
     }
 
     let Evidence { records, overwrites } = &judgement.evidence;
     let options = ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
     let lookup = |at: Stamp| records.get(&at).map(|found| &found.record);
-    out.text(&explain_with_margin(violation, lookup, overwrites, &options, margin))?;
+    let mut shown = violation.clone();
+    if margin == Margin::Lines && report.paths.len() > 1 {
+        for witness in &mut shown.witnesses {
+            let Some(found) = records.get(&witness.at) else { continue };
+            let (path, _) = report.file_and_line(found.location);
+            let file = path.rsplit(std::path::is_separator).next().unwrap_or(path);
+            witness.note = format!("{} ({file})", witness.note).trim_start().to_owned();
+        }
+    }
+    out.text(&explain_with_margin(&shown, lookup, overwrites, &options, margin))?;
     if let Some(faults) = describe_faults(&judgement.project_records, &violation.witnesses) {
         out.paragraph("  faults:   ", &faults)?;
     }
@@ -376,6 +402,9 @@ fn as_json(report: &Report) -> serde_json::Value {
     value["run"] = json!({ "name": judgement.header.run.name, "seed": judgement.header.run.seed });
     value["violated"] = judgement.earliest_first.iter().map(|it| it.rule.id).collect();
     value["waived"] = judgement.verdicts.waived().iter().map(|rule| rule.id).collect();
+    let warnings = judgement.verdicts.warnings().iter();
+    value["warnings"] =
+        warnings.map(|it| violation_json(report, judgement, &it.violation, "warning")).collect();
     value["records"] = json!(judgement.record_count);
     let verdicts = judgement.verdicts.iter();
     value["rules"] =
@@ -400,25 +429,32 @@ fn rule_json(
         Verdict::Unknown(reason) => {
             json!({ "rule": info.id, "verdict": "unknown", "sentence": reason })
         }
-        Verdict::Fail(violation) => {
-            let location = judgement.location(violation);
-            let (file, line) = location.map(|location| report.file_and_line(location)).unzip();
-            let witnesses: Vec<_> = violation
-                .witnesses
-                .iter()
-                .map(|witness| witness_json(report, judgement, witness))
-                .collect();
-            json!({
-                "rule": info.id,
-                "verdict": "fail",
-                "sentence": violation.sentence,
-                "expected": violation.expected,
-                "file": file,
-                "line": line,
-                "witnesses": witnesses,
-            })
-        }
+        Verdict::Fail(violation) => violation_json(report, judgement, violation, "fail"),
     }
+}
+
+fn violation_json(
+    report: &Report,
+    judgement: &Judgement,
+    violation: &Violation,
+    verdict: &str,
+) -> serde_json::Value {
+    let location = judgement.location(violation);
+    let (file, line) = location.map(|location| report.file_and_line(location)).unzip();
+    let witnesses: Vec<_> = violation
+        .witnesses
+        .iter()
+        .map(|witness| witness_json(report, judgement, witness))
+        .collect();
+    json!({
+        "rule": violation.rule.id,
+        "verdict": verdict,
+        "sentence": violation.sentence,
+        "expected": violation.expected,
+        "file": file,
+        "line": line,
+        "witnesses": witnesses,
+    })
 }
 
 fn witness_json(report: &Report, judgement: &Judgement, witness: &Witness) -> serde_json::Value {

@@ -12,19 +12,23 @@ use std::path::Path;
 use tracecheck_judge::wording::pluralize;
 use tracecheck_judge::{Conclusion, Finding};
 use tracecheck_rules::{Rule, recorded};
-use tracecheck_schema::{Action, Event, Header, KitEvent, Node, Record, Server, Stamp, Trace};
+use tracecheck_schema::{Event, Header, KitEvent, Node, Record, Server, Stamp, Trace};
 
 /// The rules whose violations consist of records that contradict each other, so that no missing
 /// record can justify them.
 const SELF_CONTAINED_RULES: [&str; 3] = ["E3", "E6", "L7"];
 
-/// The option of the commands that judge traces.
+/// The options of the commands that judge traces.
 #[derive(clap::Args, Default)]
 pub struct Waivers {
     /// Do not apply these rules, because the design differs on purpose; for example `M1,M2`. Not
     /// allowed for traces that raftlab recorded.
     #[arg(long, value_name = "RULES", value_delimiter = ',', value_parser = waivers::parse)]
     waive: Vec<&'static RuleInfo>,
+    /// Fail on warnings: departures from the paper on which safety does not rest. Traces of events
+    /// are always judged this way.
+    #[arg(long)]
+    strict: bool,
 }
 
 /// Receives the records of one run, and judges them.
@@ -83,11 +87,13 @@ pub struct Checked {
 
 impl Checker {
     /// Creates a checker for the file `path`, or for merged files of which it is one.
-    /// `declared` is the header's list of events.
-    fn new(header: &Header, declared: Option<&[Action]>, path: &str, is_merged: bool) -> Checker {
+    fn new(header: &Header, files: &Files, path: &str) -> Checker {
+        let is_merged = files.is_merged();
         let mut judge = if is_merged { Offline::merging(header) } else { Offline::new(header) };
-        if declared.is_some() || !header.is_from_kit() {
-            judge = judge.for_other_recorder(declared);
+        match files.declared_events() {
+            Some(declared) if files.has_steps() => judge = judge.for_steps(&declared),
+            None if header.is_from_kit() => {}
+            declared => judge = judge.for_other_recorder(declared.as_deref()),
         }
         Checker {
             judge,
@@ -122,8 +128,10 @@ impl Checker {
     ) -> Result<Checker, InputError> {
         waivers::check_allowed(header, &option.waive)
             .map_err(|error| (format!("{}: {error}", input::name(path)), Status::Unreadable))?;
-        let mut checker =
-            Checker::new(header, files.declared_events().as_deref(), path, files.is_merged());
+        let mut checker = Checker::new(header, files, path);
+        if files.has_steps() && !option.strict {
+            checker.judge = checker.judge.with_warnings();
+        }
         for rule in files.waived.iter().chain(&option.waive) {
             checker.judge = checker.judge.waiving(rule);
         }

@@ -8,12 +8,15 @@
 use super::Status;
 use super::input;
 use super::source::Source;
+use super::step_files::StepFiles;
 use crate::read::{Problem, ReadError, TRACING_KIT, describe_kill};
-use crate::schema::{Action, Header, Node, Record, Server, Stamp};
+use crate::schema::{Action, Header, Node, Record, Server, Stamp, server_names};
 use crate::sequence::Sequencer;
 use crate::{RuleInfo, is_from_real_cluster, other_formats, waivers};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{BufRead, Cursor};
+
+pub use crate::steps::has_steps;
 
 /// The location of a record: the file number in the high bits, the line number in the low bits.
 pub type Location = u64;
@@ -22,7 +25,11 @@ pub type Location = u64;
 const LINE_BITS: u32 = 40;
 
 fn locate(source: &Source, line: u64) -> Location {
-    source.number << LINE_BITS | line
+    location(source.number, line)
+}
+
+pub(crate) fn location(file: u64, line: u64) -> Location {
+    file << LINE_BITS | line
 }
 
 /// Splits a location into its file number (zero-based) and line number (one-based).
@@ -48,6 +55,8 @@ enum MergeOrder {
 pub struct Files {
     /// The file, unless several are merged.
     single: Option<Source>,
+    /// The files, if they contain steps.
+    steps: Option<StepFiles>,
     /// The merged files that have records left, in order, by the node of their first record.
     queues: BTreeMap<Node, VecDeque<Source>>,
     order: MergeOrder,
@@ -75,19 +84,47 @@ impl Files {
     /// Opens one file. If it holds all processes of a real run, it is read like their files.
     pub fn single(path: &str) -> Result<(Header, Files), InputError> {
         let name = input::name(path);
-        let file =
-            Source::open(0, name, open_input(path)?).map_err(|error| input_error(name, &error))?;
+        let Some(input) = open_events(path)? else { return Files::of_steps(&[path.to_owned()]) };
+        let file = Source::open(0, name, input).map_err(|error| input_error(name, &error))?;
         Files::of_source(file)
     }
 
     /// Like [`Files::single`], for a text. The only error that can follow is an incomplete last line.
     pub(crate) fn of_text(text: &str) -> Result<(Header, Files), ReadError> {
+        server_names::set(&[]);
+        if has_steps(&mut text.as_bytes()) {
+            let steps = StepFiles::read(vec!["the text".to_owned()], [text.as_bytes()]);
+            return steps
+                .map(Files::with_steps)
+                .map_err(|(reason, _)| ReadError::unsupported(reason));
+        }
         let mut file = Source::open(0, "the text", Box::new(Cursor::new(text.to_owned())))?;
         while file.read_ahead() {}
         if let Some(error) = file.error.take_if(|error| !error.is_cut()) {
             return Err(error);
         }
         Files::of_source(file).map_err(|(reason, _)| ReadError::unsupported(reason))
+    }
+
+    fn of_steps(paths: &[String]) -> Result<(Header, Files), InputError> {
+        let names = paths.iter().map(|path| input::name(path).to_owned()).collect();
+        let inputs: Vec<_> = paths.iter().map(|path| open_input(path)).collect::<Result<_, _>>()?;
+        StepFiles::read(names, inputs).map(Files::with_steps)
+    }
+
+    fn with_steps(mut steps: StepFiles) -> (Header, Files) {
+        let notes = std::mem::take(&mut steps.notes);
+        (steps.header(), Files { steps: Some(steps), notes, ..Files::default() })
+    }
+
+    /// Closes the files, which frees the memory of their steps, and returns the notes.
+    pub fn into_notes(self) -> Vec<String> {
+        self.notes
+    }
+
+    /// Whether the records are derived from steps.
+    pub fn has_steps(&self) -> bool {
+        self.steps.is_some()
     }
 
     fn of_source(mut file: Source) -> Result<(Header, Files), InputError> {
@@ -106,7 +143,8 @@ impl Files {
         let mut sources = Vec::new();
         for (number, path) in (0..).zip(paths) {
             let name = input::name(path);
-            match Source::open(number, name, open_input(path)?) {
+            let Some(input) = open_events(path)? else { return Files::of_steps(paths) };
+            match Source::open(number, name, input) {
                 Ok(mut file) => {
                     files.note_start(&mut file);
                     sources.push(file);
@@ -201,7 +239,7 @@ impl Files {
 
     /// Whether the records are read as those of separate processes, which may have been killed.
     pub fn is_merged(&self) -> bool {
-        self.single.is_none()
+        self.single.is_none() && !self.has_steps()
     }
 
     fn sources(&self) -> impl Iterator<Item = &Source> {
@@ -216,6 +254,9 @@ impl Files {
 
     /// Returns the events that the headers say their recorders write, if any has such a list.
     pub fn declared_events(&self) -> Option<Vec<Action>> {
+        if let Some(steps) = &self.steps {
+            return Some(steps.events.declared());
+        }
         if self.sources().all(|source| source.header.events.is_none()) {
             return None;
         }
@@ -250,6 +291,9 @@ impl Files {
     /// Returns the next record and its location, or `None` at the end. Reading cannot continue
     /// after an error.
     pub fn next_record(&mut self) -> Option<Result<(Location, Record), InputError>> {
+        if let Some(steps) = &mut self.steps {
+            return steps.next_record();
+        }
         if let Some(file) = &mut self.single {
             let next = file.next_record()?;
             return Some(next.map_err(|error| input_error(&file.name, &error)));
@@ -385,6 +429,20 @@ fn describe_copy(first: &Source, second: &Source) -> Option<String> {
          earlier run, or increase `inc` at each restart",
         second.name, record.at, first.name
     ))
+}
+
+/// Opens a file of events. Returns `None` for one of steps, which can then be opened again.
+fn open_events(path: &str) -> Result<Option<Box<dyn BufRead>>, InputError> {
+    let mut input = open_input(path)?;
+    if !has_steps(&mut input) {
+        server_names::set(&[]);
+        return Ok(Some(input));
+    }
+    if !input::can_reopen(path) {
+        input::retain_open(path, input)
+            .map_err(|error| (format!("{error:#}"), Status::Unreadable))?;
+    }
+    Ok(None)
 }
 
 fn open_input(path: &str) -> Result<Box<dyn BufRead>, InputError> {

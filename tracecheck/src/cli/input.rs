@@ -105,15 +105,21 @@ pub fn is_regular_file(path: &str) -> bool {
     path != "-" && Path::new(path).is_file()
 }
 
+/// Whether the input can be read again.
+pub fn can_reopen(path: &str) -> bool {
+    is_regular_file(path) || PIPES.with_borrow(|pipes| pipes.contains_key(path))
+}
+
 /// Reads a pipe into memory, so that it can be opened more than once.
 pub fn retain(path: &str) -> anyhow::Result<()> {
-    if !is_regular_file(path) {
-        let mut bytes = Vec::new();
-        open(path)?
-            .read_to_end(&mut bytes)
-            .with_context(|| format!("cannot read {}", name(path)))?;
-        PIPES.with_borrow_mut(|pipes| pipes.insert(path.to_owned(), bytes.into()));
-    }
+    if can_reopen(path) { Ok(()) } else { retain_open(path, open(path)?) }
+}
+
+/// Like [`retain`], for a pipe that is open, but of which nothing has been consumed.
+pub(super) fn retain_open(path: &str, mut pipe: impl Read) -> anyhow::Result<()> {
+    let mut bytes = Vec::new();
+    pipe.read_to_end(&mut bytes).with_context(|| format!("cannot read {}", name(path)))?;
+    PIPES.with_borrow_mut(|pipes| pipes.insert(path.to_owned(), bytes.into()));
     Ok(())
 }
 

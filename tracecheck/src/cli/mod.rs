@@ -10,6 +10,7 @@ pub mod input;
 pub mod output;
 mod runs;
 mod source;
+mod step_files;
 mod verdict_table;
 
 #[derive(Clone, Copy, clap::ValueEnum)]

@@ -3,10 +3,11 @@
 use super::input;
 use crate::read::{Problem, ReadError, Reader};
 use crate::schema::{Header, Record, RunId};
-use crate::{is_from_real_cluster, other_formats};
+use crate::{is_from_real_cluster, other_formats, steps};
+use indexmap::IndexMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufRead;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The files that are judged together.
 pub(super) struct Run {
@@ -23,17 +24,57 @@ struct Cluster<'a> {
     directory: Option<&'a Path>,
 }
 
-/// Returns one run for each real cluster that the headers identify, and one for every other file.
+/// Returns the runs in these files and directories.
 pub(super) fn group(arguments: &[String]) -> Vec<Run> {
-    let files: Vec<TraceFile> = arguments.iter().flat_map(|path| expand(path)).collect();
+    let mut files = Vec::new();
+    let mut step_files = Vec::new();
+    for argument in arguments {
+        let paths = input::traces_in(argument);
+        if paths.iter().any(|path| has_steps(path)) {
+            step_files.extend(paths);
+        } else {
+            files.extend(expand(argument));
+        }
+    }
+    let mut runs = group_events(&files);
+    runs.extend(group_steps(step_files));
+    runs
+}
+
+fn has_steps(path: &str) -> bool {
+    input::is_regular_file(path) && input::open(path).is_ok_and(|mut it| steps::has_steps(&mut it))
+}
+
+/// Groups files of steps, which do not name their run. They are one run unless two begin with the
+/// same step. In that case, each directory is tried in the same way, and then each file is a run.
+fn group_steps(paths: Vec<String>) -> Vec<Run> {
+    let mut first_steps = BTreeSet::new();
+    let mut starts = paths.iter().filter_map(|path| steps::first_step(input::open(path).ok()?));
+    if !paths.is_empty() && starts.all(|first| first_steps.insert(first)) {
+        return vec![Run { is_merged: paths.len() > 1, paths }];
+    }
+
+    let mut directories: IndexMap<Option<PathBuf>, Vec<String>> = IndexMap::new();
+    for path in &paths {
+        let directory = Path::new(path).parent().map(Path::to_owned);
+        directories.entry(directory).or_default().push(path.clone());
+    }
+    if directories.len() > 1 {
+        return directories.into_values().flat_map(group_steps).collect();
+    }
+    paths.into_iter().map(|path| Run { paths: vec![path], is_merged: false }).collect()
+}
+
+/// Returns one run for each real cluster that the headers identify, and one for every other file.
+fn group_events(files: &[TraceFile]) -> Vec<Run> {
     let clusters: Vec<&RunId> = files.iter().filter_map(TraceFile::cluster).collect();
-    let reused = reused_ids(&files);
+    let reused = reused_ids(files);
 
     let mut runs: Vec<Run> = Vec::new();
     // The index in `runs` of each cluster's run.
     let mut run_of_cluster: Vec<(Cluster<'_>, usize)> = Vec::new();
     let mut first_records = BTreeSet::new();
-    for file in &files {
+    for file in files {
         // Two files that begin with the same record are not parts of one run, so the second is
         // judged alone.
         let mut cluster = file.cluster_among(&clusters).map(|id| Cluster {

@@ -22,11 +22,13 @@ pub(super) fn describe_coverage(verdicts: &Verdicts) -> String {
 pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> anyhow::Result<()> {
     // Decide which rules get a row, and which are only listed by ID.
     let mut rows = Vec::new();
+    let warned: Vec<&str> = verdicts.warnings().iter().map(|it| it.violation.rule.id).collect();
     let mut vacuous = Vec::new();
     let mut also_unknown = Vec::new();
     let mut shown_reasons = BTreeSet::new();
     for (info, verdict) in verdicts.iter() {
         match verdict {
+            Verdict::Pass(_) | Verdict::Vacuous if warned.contains(&info.id) => {}
             // A project's rule that was never triggered probably names the wrong event.
             _ if is_custom(info, is_project) => rows.push((info, verdict)),
             Verdict::Vacuous => vacuous.push(info.id),
@@ -52,7 +54,9 @@ pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> 
     // Omit the lists for a project. Most of the kit's rules say nothing about it, and would bury
     // its own.
     if !is_project {
-        for (title, ids) in [("also unknown", also_unknown), ("nothing to check", vacuous)] {
+        for (title, ids) in
+            [("warnings", warned), ("also unknown", also_unknown), ("nothing to check", vacuous)]
+        {
             if !ids.is_empty() {
                 out.line(&format!("  {title}: {}", ids.join(" ")))?;
             }

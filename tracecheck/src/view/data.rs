@@ -14,7 +14,7 @@ use crate::answers::fault_periods::FaultPeriod;
 use crate::story::shard_of_failure;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use tracecheck_schema::{Action, Durability, Index, Node, Record, Term, Trace};
+use tracecheck_schema::{Action, Durability, Index, Node, Record, Server, Term, Trace};
 
 /// A page's data. The page must not trust the strings in it, because a trace can come from any
 /// source. Tuples become JSON arrays, which keeps the page small.
@@ -32,6 +32,8 @@ pub(super) struct Data {
     nodes: Nodes,
     /// The original names of the nodes of a DistributedClocks log.
     names: BTreeMap<Node, String>,
+    /// The name of each server, by its number.
+    servers: BTreeMap<u8, Server>,
     /// The lanes of servers simulated by the test.
     scripted: Vec<usize>,
     /// The number of events omitted before and after the ones on the page.
@@ -155,6 +157,7 @@ impl Data {
             faults,
             clients: clients.data(mentioned, verdicts.get(LINEARIZABILITY_RULE), window),
             records: columns,
+            servers: header.servers.iter().map(|server| (server.0, *server)).collect(),
             names,
             nodes,
         }

@@ -19,6 +19,8 @@ pub(super) struct Summary {
     /// The number of rules that may have overlooked a violation for that reason.
     partly_checked: usize,
     waived: Vec<&'static str>,
+    /// The rule and the sentence of each warning.
+    warnings: Vec<(&'static str, String)>,
     broken: Vec<ViolatedRule>,
     /// Rules that could not be judged, with the reason.
     unknown: Vec<(&'static str, String)>,
@@ -84,6 +86,7 @@ impl Summary {
             }
         }
 
+        let warnings = verdicts.warnings().iter().map(|warning| &warning.violation);
         let overall = match verdicts.overall() {
             Overall::Pass => "pass",
             Overall::Fail => "fail",
@@ -96,6 +99,7 @@ impl Summary {
             partly_checked: verdicts.partly_checked().len(),
             not_checked: verdicts.not_checked().len(),
             waived: verdicts.waived().iter().map(|rule| rule.id).collect(),
+            warnings: warnings.map(|it| (it.rule.id, it.sentence.clone())).collect(),
             broken,
             unknown,
         }

@@ -6,6 +6,8 @@
 
 mod kv;
 mod raft;
+#[doc(hidden)]
+pub mod server_names;
 mod shards;
 pub mod sorted;
 

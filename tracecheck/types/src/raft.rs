@@ -1,6 +1,7 @@
 //! The basic types of Raft: servers, terms, indexes, roles and timers. `raft::core` re-exports
 //! them.
 
+use crate::server_names;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
 use std::str::FromStr;
@@ -83,6 +84,9 @@ impl FromStr for Server {
     type Err = ParseServerError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if let Some(server) = server_names::find(text) {
+            return Ok(server);
+        }
         let digits = text.strip_prefix('s').filter(|digits| {
             !digits.starts_with('0') && digits.bytes().all(|digit| digit.is_ascii_digit())
         });
@@ -93,7 +97,10 @@ impl FromStr for Server {
 
 impl fmt::Display for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "s{}", self.0)
+        match server_names::of(*self) {
+            Some(name) => f.write_str(&name),
+            None => write!(f, "s{}", self.0),
+        }
     }
 }
 

@@ -4,41 +4,25 @@
 //! sent in creation order, so the k-th Send to a server corresponds to the k-th AppendEntry for
 //! that server. The Recv record names the Send as its cause.
 
-use super::log::last_of_each_term;
+use super::log::{Log, last_of_each_term};
 use super::per_server::PerServer;
 use crate::order::partition_point_near_end;
 use std::collections::VecDeque;
-use tracecheck_schema::{EntryId, Index, Record, Server, Stamp, Term};
+use tracecheck_schema::{EntryId, Index, Server, Stamp, Term};
 
 /// The maximum number of sent messages retained per pair of servers. The adversary holds a message
 /// back for seconds, in which a leader with a wide window sends thousands of others.
 pub(crate) const MAX_SENT_PER_LINK: usize = 32_768;
-
-/// The requests from one server to one incarnation of another. Rules use it as the key of a queue
-/// that pairs these requests with their replies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Inbox {
-    receiver: Server,
-    incarnation: u32,
-    sender: Server,
-}
-
-impl Inbox {
-    /// `record` is one of the receiver's, and identifies its incarnation.
-    pub(crate) fn new(receiver: Server, record: &Record, sender: Server) -> Inbox {
-        Inbox { receiver, incarnation: record.at.inc, sender }
-    }
-}
 
 /// The contents of an AppendEntries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Request {
     /// The AppendEntry record.
     pub(crate) at: Stamp,
-    term: Term,
+    pub(crate) term: Term,
     /// The leader's commit index.
     pub(crate) commit: Index,
-    prev_index: Index,
+    pub(crate) prev_index: Index,
     prev_term: Term,
     /// The index and term of the last entry of each term.
     terms: Vec<(Index, Term)>,
@@ -60,6 +44,13 @@ impl Request {
     /// Returns the last index that the request covers. Without entries, that is its prevLogIndex.
     pub(crate) fn last(&self) -> Index {
         self.terms.last().map_or(self.prev_index, |(index, _)| *index)
+    }
+
+    /// Whether the request shows that a log matches the leader's up to an index.
+    pub(crate) fn verifies(&self, log: &Log, index: Index) -> bool {
+        let index = index.max(self.prev_index);
+        index <= self.last()
+            && (index <= log.snapshot_index() || log.term_at(index) == self.term_at(index))
     }
 
     /// Returns the term of the request's entry at an index.

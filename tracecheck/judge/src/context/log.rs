@@ -11,10 +11,11 @@ pub(crate) const NO_OP: u64 = 0;
 
 /// An entry without its index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Slot {
-    pub(crate) term: Term,
-    /// The digest of the operation, or [`NO_OP`].
-    pub(crate) operation: u64,
+pub struct Slot {
+    /// The entry's term.
+    pub term: Term,
+    /// The digest of the operation, or 0 for a no-op.
+    pub operation: u64,
 }
 
 impl From<&EntryId> for Slot {
@@ -25,7 +26,8 @@ impl From<&EntryId> for Slot {
 
 /// What a log contains at an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum EntryLookup {
+pub enum EntryLookup {
+    /// This entry.
     Entry(Slot),
     /// An entry that was compacted or is covered by a snapshot.
     Covered,
@@ -50,7 +52,7 @@ impl EntryLookup {
 
 /// A server's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Log {
+pub struct Log {
     /// The index and term of the snapshot; both 0 if there is none.
     pub(crate) snapshot: (Index, Term),
     /// The index before the first slot.
@@ -70,7 +72,7 @@ impl Log {
     }
 
     /// Creates a log from a snapshot (index 0 if there is none) and the entries after it.
-    pub(crate) fn restored(snapshot: (Index, Term), entries: &[EntryId]) -> Log {
+    pub fn restored(snapshot: (Index, Term), entries: &[EntryId]) -> Log {
         let (snapshot_index, snapshot_term) = snapshot;
         let base = match entries.first() {
             Some(EntryId(first_index, ..)) => first_index.saturating_sub(1),
@@ -88,13 +90,13 @@ impl Log {
 
     /// Returns the last index that the snapshot covers, or 0 if there is no snapshot.
     #[inline]
-    pub(crate) fn snapshot_index(&self) -> Index {
+    pub fn snapshot_index(&self) -> Index {
         let (index, _) = self.snapshot;
         index
     }
 
     /// Returns the last index.
-    pub(crate) fn last(&self) -> Index {
+    pub fn last(&self) -> Index {
         self.base.saturating_add(self.slots.len() as Index)
     }
 
@@ -103,7 +105,8 @@ impl Log {
         (self.last(), self.term_at(self.last()))
     }
 
-    pub(crate) fn at(&self, index: Index) -> EntryLookup {
+    /// Returns what the log has at an index.
+    pub fn at(&self, index: Index) -> EntryLookup {
         if index > self.base {
             let offset = usize::try_from(index - self.base - 1).ok();
             let slot = offset.and_then(|offset| self.slots.get(offset));
@@ -132,7 +135,7 @@ impl Log {
     }
 
     /// Returns the term at an index, if known. The term at index 0 is 0.
-    pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
+    pub fn term_at(&self, index: Index) -> Option<Term> {
         let (snapshot_index, snapshot_term) = self.snapshot;
         match self.at(index) {
             EntryLookup::Entry(slot) => Some(slot.term),
@@ -145,7 +148,7 @@ impl Log {
     }
 
     /// Returns the index before the first known entry.
-    pub(crate) fn base(&self) -> Index {
+    pub fn base(&self) -> Index {
         self.base
     }
 
@@ -170,7 +173,7 @@ impl Log {
 
     /// Replaces the log with `entries`, starting at index `from` (at least 1). Returns the replaced
     /// entries.
-    pub(crate) fn write(&mut self, from: Index, entries: &[Slot]) -> Vec<Slot> {
+    pub fn write(&mut self, from: Index, entries: &[Slot]) -> Vec<Slot> {
         let prev_index = from.saturating_sub(1);
         let mut replaced = Vec::new();
         if prev_index > self.last() {
@@ -201,7 +204,7 @@ impl Log {
 
     /// Installs a snapshot. Later entries remain if the log matches the snapshot; otherwise, all
     /// entries are removed.
-    pub(crate) fn install(&mut self, index: Index, term: Term) {
+    pub fn install(&mut self, index: Index, term: Term) {
         if index < self.snapshot_index() {
             return;
         }
@@ -214,7 +217,7 @@ impl Log {
     }
 
     /// Removes the entries up to an index.
-    pub(crate) fn compact(&mut self, upto: Index) {
+    pub fn compact(&mut self, upto: Index) {
         let upto = upto.min(self.last());
         if upto > self.base {
             self.base_term = self.term_at(upto);

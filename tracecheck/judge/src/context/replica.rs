@@ -10,13 +10,11 @@
 //! storage, but no sync has covered it yet. A *step* is the server's reaction to one input.
 
 use super::disk::{Image, OldDisk, Pending, Summary, TermAndVote, Write, WriteOrder, splits};
+use super::links::Request;
 use super::log::{Log, Slot, last_of_each_term};
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
-use tracecheck_schema::{EntryId, Index, Server, Stamp, State, Term};
-
-/// The maximum number of acknowledgements retained while their messages are waiting to be sent.
-const MAX_UNSENT_CONFIRMS: usize = 1024;
+use tracecheck_schema::{EntryId, Index, Stamp, State, Term};
 
 /// A record, and its position among the records of its node.
 #[derive(Clone, Copy, Debug)]
@@ -40,24 +38,14 @@ pub(crate) struct EntryCopy {
     pub(crate) since: Moment,
 }
 
-/// A follower's statement to the leader `to` that their logs match up to `index`.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Acknowledgement {
-    pub(crate) to: Server,
-    pub(crate) term: Term,
-    pub(crate) index: Index,
-    /// The term of the entry at `index`, if known.
-    pub(crate) entry_term: Option<Term>,
-    /// The leaderCommit of the request that it answers; 0 if the request is unknown.
-    pub(crate) leader_commit: Index,
-}
-
 /// What a server has learned from a term's leader through accepted messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LeaderUpdates {
     pub(crate) term: Term,
     /// The index up to which the log matches the leader's.
     pub(crate) match_index: Index,
+    /// Like `match_index`, but only as far as the requests went.
+    pub(crate) verified: Index,
     /// The highest leaderCommit.
     pub(crate) commit: Index,
 }
@@ -86,12 +74,8 @@ pub(crate) struct Replica {
     /// For each term, the highest index that the server had stored after each write, in ascending
     /// order. The commit rules use this to tell who had an entry at a given moment.
     copies: SortedMap<Term, VecDeque<EntryCopy>>,
-    /// The AppendConfirms whose messages have not been sent, oldest first.
-    unsent_confirms: VecDeque<Acknowledgement>,
-    /// What this incarnation has learned from its last leader.
+    /// What the server has learned from its last leader.
     pub(crate) leader_updates: LeaderUpdates,
-    /// The term of the last entry covered by the most recently sent acknowledgement.
-    pub(crate) confirmed_term: Option<Term>,
 }
 
 impl Replica {
@@ -124,7 +108,8 @@ impl Replica {
     ) {
         // Keep the previous incarnation's disk, so that L9 can compare it with the restored one.
         let missing = if self.is_known() { None } else { Some(self.describe_missing()) };
-        let image = std::mem::take(&mut self.disk);
+        let disk = if self.has_real_disk { &mut self.disk } else { &mut self.written };
+        let image = std::mem::take(disk);
         let pending = std::mem::take(&mut self.pending);
         let old_disk = OldDisk { image, at: self.disk_at, pending, missing };
         self.old_disk = if is_first_incarnation { None } else { Some(Box::new(old_disk)) };
@@ -141,8 +126,6 @@ impl Replica {
         self.disk = if real_disks { self.written.clone() } else { Image::default() };
 
         self.replaced = None;
-        self.unsent_confirms.clear();
-        self.leader_updates = LeaderUpdates::default();
     }
 
     /// Sets the contents of the disk from a `Restored` record.
@@ -179,6 +162,7 @@ impl Replica {
             self.pending.push_back(Pending { write, at: now.at, after: self.written.summary() });
         } else {
             self.mark_durable(&write, now);
+            self.disk_at = Some(now.at);
         }
     }
 
@@ -327,40 +311,16 @@ impl Replica {
         }
     }
 
-    /// Records an AppendConfirm. Its reply is sent later.
-    pub(crate) fn confirm(&mut self, ack: Acknowledgement) {
-        if self.leader_updates.term != ack.term {
-            self.leader_updates = LeaderUpdates { term: ack.term, ..LeaderUpdates::default() };
+    /// Records an AppendConfirm for the entries up to `index`, and its request if that is known.
+    pub(crate) fn confirm(&mut self, term: Term, index: Index, request: Option<&Request>) {
+        let updates = &mut self.leader_updates;
+        if updates.term != term {
+            *updates = LeaderUpdates { term, ..LeaderUpdates::default() };
         }
-        self.leader_updates.match_index = self.leader_updates.match_index.max(ack.index);
-        self.leader_updates.commit = self.leader_updates.commit.max(ack.leader_commit);
-
-        if ack.index > 0 {
-            let entry_term = ack.entry_term.or_else(|| self.written.log.term_at(ack.index));
-            self.unsent_confirms.push_back(Acknowledgement { entry_term, ..ack });
-            if self.unsent_confirms.len() > MAX_UNSENT_CONFIRMS {
-                self.unsent_confirms.pop_front();
-            }
-        }
-    }
-
-    /// Records that an acknowledgement was sent. Earlier unsent acknowledgements to the same server
-    /// were discarded.
-    pub(crate) fn note_confirmation_sent(&mut self, to: Server, term: Term, index: Index) {
-        let is_sent =
-            |ack: &Acknowledgement| ack.to == to && ack.term == term && ack.index == index;
-        let Some(sent) = self.unsent_confirms.iter().position(is_sent) else {
-            self.confirmed_term = None;
-            return;
-        };
-        self.confirmed_term = self.unsent_confirms[sent].entry_term;
-
-        // Remove it and the earlier ones to that server, starting at the back so that the
-        // remaining positions stay valid.
-        for position in (0..=sent).rev() {
-            if self.unsent_confirms[position].to == to {
-                self.unsent_confirms.remove(position);
-            }
+        updates.match_index = updates.match_index.max(index);
+        if let Some(request) = request {
+            updates.verified = updates.verified.max(index.min(request.last()));
+            updates.commit = updates.commit.max(request.commit);
         }
     }
 }

@@ -1,11 +1,12 @@
 //! One server as of its last record, and its current step.
 //!
 //! A *step* is a server's reaction to one input, such as a message or a timeout, and may produce
-//! several records. A trace does not mark where steps begin, so this module infers it. Rules use
+//! several records. Unless a trace marks where steps begin, this module infers it. Rules use
 //! the step to learn what caused a record, and what the server's state was before. An *incarnation*
 //! is a server's life between two restarts.
 
 use super::disk::TermAndVote;
+use crate::properties::Properties;
 use tracecheck_schema::{EntryId, Event, Index, Kind, Record, Role, Server, Stamp, State, Term};
 
 /// The cause of a server's current step.
@@ -84,6 +85,8 @@ pub(crate) struct ServerView {
     pub(crate) applied: Index,
     /// Whether a sync has completed since `state` was recorded.
     synced: bool,
+    /// The time of the last record.
+    pub(super) t_ns: u64,
 }
 
 impl ServerView {
@@ -105,8 +108,8 @@ impl ServerView {
 
     /// Updates the view from the next record. Returns whether the record begins a step.
     #[inline]
-    pub(super) fn observe(&mut self, record: &Record, is_kit: bool) -> bool {
-        let begins_step = self.begin_step(record, is_kit);
+    pub(super) fn observe(&mut self, record: &Record, properties: &Properties) -> bool {
+        let begins_step = self.begin_step(record, properties);
         let at = record.at;
         if begins_step {
             self.answered = None;
@@ -169,22 +172,26 @@ impl ServerView {
     /// it does. A step begins with a message, a timeout, a start or a snapshot from the service,
     /// or, failing that, with a state change.
     #[inline]
-    fn begin_step(&mut self, record: &Record, is_kit: bool) -> bool {
+    fn begin_step(&mut self, record: &Record, properties: &Properties) -> bool {
+        let is_unordered = !properties.derives_events;
+        let previous_time = std::mem::replace(&mut self.t_ns, record.t_ns);
         let trigger = match record.event {
             Event::Recv { kind, from, term, .. } => {
                 Some(Trigger::Message { kind, from, term, cause: record.cause })
             }
             // Another recorder may end the previous candidacy before it records the timeout.
-            Event::CoordFail { .. } if !is_kit && self.has_begun_candidacy(record) => {
+            Event::CoordFail { .. } if is_unordered && self.has_begun_candidacy(record) => {
                 self.step.trigger = Trigger::Timeout;
                 None
             }
             Event::CoordFail { .. } => Some(Trigger::Timeout),
             // Another Raft may apply entries and take a snapshot before it answers their request.
-            Event::SnapshotTaken { .. } if !is_kit && self.is_handling_entries(record) => {
+            Event::SnapshotTaken { .. } if is_unordered && self.is_handling_entries(record) => {
                 Some(self.step.trigger)
             }
-            Event::ServerStart { .. } | Event::SnapshotTaken { .. } => Some(Trigger::Other),
+            Event::ServerStart { .. } => Some(Trigger::Other),
+            _ if properties.marks_steps => (record.t_ns != previous_time).then_some(Trigger::Other),
+            Event::SnapshotTaken { .. } => Some(Trigger::Other),
             _ => match (record.state, self.state) {
                 (Some(state), Some(previous)) if state != previous.state => Some(Trigger::Other),
                 _ => None,

@@ -138,7 +138,9 @@ impl Response<'_> {
     /// Whether only a later execution can show if the write was committed. The labs' services
     /// always execute a write before they respond.
     fn is_undecided(&self, cx: &Context) -> bool {
-        !cx.coverage.is_kit && cx.clients.entries(self.op).is_empty() && self.may_be_committed(cx)
+        !cx.properties().records_service
+            && cx.clients.entries(self.op).is_empty()
+            && self.may_be_committed(cx)
     }
 
     /// Builds the failure. `reason` completes the sentence, and `witness` is an earlier witness.

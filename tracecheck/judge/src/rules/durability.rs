@@ -5,13 +5,13 @@
 //! server's disk held at its start or its last sync. It applies only to runs in which a crash can
 //! lose unsynced writes.
 
-use crate::context::{Context, DiskState, Inbox, Replica, TermAndVote, Trigger, Write};
+use crate::context::{Context, DiskState, Replica, TermAndVote, Write};
 use crate::needs::Need::{Events, If, InPart, Shows};
 use crate::needs::{Detail, Occasion, REQUESTS, STORED_LOGS, SYNCS, VOTES};
+use crate::pairing::Answer;
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::message_name;
 use raftlab_types::sorted::SortedMap;
-use std::collections::VecDeque;
 use tracecheck_schema::{Action, Event, Index, Kind, Record, Says, Server, Stamp, Term};
 
 pub(crate) const D1: RuleInfo = RuleInfo {
@@ -49,17 +49,11 @@ same requirements as acknowledging the entries it covers.",
 
 #[derive(Default)]
 struct SyncBeforeSend {
-    transfers: SortedMap<Inbox, Transfer>,
-}
-
-/// The InstallSnapshot requests from one leader.
-#[derive(Default)]
-struct Transfer {
-    /// The requests without a reply. Replies are sent in the order the requests arrived.
-    unanswered: VecDeque<Chunk>,
-    /// A reply whose verdict depends on which request it answers. That is certain only once every
-    /// request has a reply, because a server may ignore one.
-    doubtful_reply: Option<Stamp>,
+    /// The InstallSnapshot requests without a reply, by their Recv.
+    chunks: SortedMap<Stamp, Chunk>,
+    /// For each follower, its incarnation and its leader, a reply whose verdict depends on which
+    /// request it answers. That is certain only once every request has a reply.
+    doubtful_replies: SortedMap<(Server, u32, Server), Stamp>,
 }
 
 /// An InstallSnapshot request.
@@ -101,6 +95,8 @@ struct Outgoing<'a> {
     votes_for: Option<Server>,
     /// The index up to which it acknowledges entries.
     match_index: Option<Index>,
+    /// The term of the entry at that index.
+    entry_term: Option<Term>,
     /// The last index of the snapshot that it acknowledges.
     snapshot: Option<Index>,
     disk: DiskState,
@@ -183,7 +179,7 @@ impl Outgoing<'_> {
             let snapshot_term = match replica.written.log.snapshot {
                 (index, term) if index == upto => term,
                 // The labs' scenarios check that the server adopts the snapshot.
-                _ if cx.coverage.is_kit => return None,
+                _ if cx.properties().has_test_harness => return None,
                 _ => cx.commits.at(upto).find(|commit| commit.term <= self.term)?.entry_term,
             };
             if snapshot_term == durable_term {
@@ -218,7 +214,7 @@ impl Outgoing<'_> {
         // The disk has enough entries, but the entry at this index must be the acknowledged one,
         // not an older one that it replaced.
         let replica = self.replica.filter(|replica| replica.is_known())?;
-        let confirmed_term = replica.confirmed_term?;
+        let confirmed_term = self.entry_term?;
         let durable_term = replica.durable().log.term_at(matched)?;
         if durable_term == confirmed_term {
             return None;
@@ -280,7 +276,7 @@ impl SyncBeforeSend {
     /// Notes an InstallSnapshot request, or the snapshot that a server adopts because of one.
     fn note_request(&mut self, cx: &Context, server: Server, record: &Record) {
         match record.event {
-            Event::Recv { kind: Kind::InstallRequest, from, says, .. } => {
+            Event::Recv { kind: Kind::InstallRequest, says, .. } => {
                 let upto =
                     if let Some(Says::Chunk { upto, .. }) = says { Some(upto) } else { None };
                 // The state shows the snapshot even if the reply is recorded before the write.
@@ -288,15 +284,11 @@ impl SyncBeforeSend {
                     cx.state_before_step(server).map_or(Index::MAX, |state| state.last_index);
                 let adopted =
                     record.state.map(|state| state.last_index).filter(|last| *last > before);
-                let transfer = self.transfers.get_or_default(Inbox::new(server, record, from));
-                transfer.unanswered.push_back(Chunk { upto, adopted });
+                self.chunks.insert(record.at, Chunk { upto, adopted });
             }
-            Event::SnapshotWrite { index, .. } => {
-                if let Trigger::Message { kind: Kind::InstallRequest, from, .. } =
-                    cx.step(server).trigger
-                    && let Some(transfer) =
-                        self.transfers.get_mut(&Inbox::new(server, record, from))
-                    && let Some(chunk) = transfer.unanswered.back_mut()
+            Event::SnapshotWrite { index, .. } if cx.step(server).handles(Kind::InstallRequest) => {
+                if let Some(at) = cx.server(server).and_then(|view| view.last_recv)
+                    && let Some(chunk) = self.chunks.get_mut(&at)
                 {
                     chunk.adopted = Some(index);
                 }
@@ -304,39 +296,39 @@ impl SyncBeforeSend {
             _ => {}
         }
     }
-}
 
-impl Transfer {
-    /// Pairs a reply with its request. Returns the last index of the snapshot that it acknowledges.
-    fn answer(
+    /// Returns the last index of the snapshot that the reply at `at` acknowledges.
+    fn acknowledged_snapshot(
         &mut self,
         cx: &Context,
         reply: &Outgoing<'_>,
         says: Option<Says>,
         at: Stamp,
     ) -> Option<Index> {
-        let oldest = self.unanswered.pop_front();
-        if self.unanswered.is_empty() {
-            self.doubtful_reply = None;
+        let Some(Answer { delivery, is_certain }) = cx.answer else { return reply.match_index };
+        let chunk = self.chunks.remove(&delivery.at);
+        let transfer = (reply.server, at.inc, delivery.from);
+        let mut others =
+            cx.unanswered(reply.server, delivery.from, Kind::InstallRequest).peekable();
+        if others.peek().is_none() {
+            self.doubtful_replies.remove(&transfer);
         }
         if reply.match_index.is_some() {
             return reply.match_index;
         }
 
-        // The labs require a reply to every request.
-        let oldest = oldest?;
-        if cx.coverage.is_kit || self.unanswered.is_empty() {
-            return oldest.acknowledged(says);
+        let chunk = chunk?;
+        if is_certain {
+            return chunk.acknowledged(says);
         }
-
         let is_unsynced = |chunk: &Chunk| {
             chunk.acknowledged(says).is_some_and(|upto| reply.check_snapshot(cx, upto).is_some())
         };
-        if self.unanswered.iter().any(is_unsynced) {
-            self.doubtful_reply.get_or_insert(at);
+        if others.any(|other| self.chunks.get(&other.at).is_some_and(is_unsynced)) {
+            self.doubtful_replies.get_or_insert_with(transfer, || at);
         }
         // Unless the oldest request had an effect, it may have been ignored.
-        oldest.adopted.and(oldest.acknowledged(says))
+        chunk.adopted.and(chunk.acknowledged(says))
     }
 }
 
@@ -362,22 +354,40 @@ impl Rule for SyncBeforeSend {
             });
         };
         let replica = cx.replica(server);
-        let mut message =
-            Outgoing { server, kind, term, votes_for, match_index, snapshot: None, disk, replica };
+        let entry_term = cx.answer.and_then(|answer| {
+            answer.delivery.decision.filter(|it| Some(it.index) == match_index)?.entry_term
+        });
+        let mut message = Outgoing {
+            server,
+            kind,
+            term,
+            votes_for,
+            match_index,
+            entry_term,
+            snapshot: None,
+            disk,
+            replica,
+        };
         if kind == Kind::InstallReply {
-            let transfer = self.transfers.get_or_default(Inbox::new(server, record, to));
-            message.snapshot = transfer.answer(cx, &message, says, record.at);
+            message.snapshot = self.acknowledged_snapshot(cx, &message, says, record.at);
         }
         let Some(unsynced) = message.find_unsynced(cx) else { return tally.met() };
 
+        // A refusal promises nothing, and the entries in a snapshot are already committed.
+        let is_promise = match kind {
+            Kind::VoteReply => votes_for.is_some(),
+            Kind::AppendReply => match_index.is_some(),
+            _ => !kind.is_reply(),
+        };
         let failure = message
             .failure(unsynced, view.and_then(|view| view.answered))
+            .convention_if(!is_promise)
             .shown_by(record.at, format!("the message to {to} is sent"));
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Durable", failure);
     }
 
     fn finish(&mut self, _cx: &Context, _end: End, tally: &mut Tally) {
-        if let Some(at) = self.transfers.values().find_map(|transfer| transfer.doubtful_reply) {
+        if let Some(at) = self.doubtful_replies.values().next() {
             tally.unknown(|| {
                 format!(
                     "cannot tell whether {at} acknowledges an unsynced snapshot: some InstallSnapshot \

@@ -438,7 +438,7 @@ impl Executions {
                     format!("the trace does not show what was executed before entry {index}")
                 });
             }
-            if !cx.coverage.is_kit
+            if !cx.properties().follows_handouts
                 && !call.is_get()
                 && outcome.is_ok()
                 && self.replay.is_overtaken(op)

@@ -227,7 +227,7 @@ impl Rule for OperationIds {
 
         match (&record.event, record.at.node) {
             (Event::Invoke { .. }, _) => {
-                if !cx.coverage.is_kit {
+                if !cx.properties().records_service {
                     self.open.insert(op);
                 }
                 self.judge_invoke(op, record, tally);

@@ -220,7 +220,9 @@ impl Rule for Linearizability {
             });
         }
 
-        if !cx.coverage.is_kit && !self.records.is_sorted_by_key(|record| record.t_ns) {
+        if !cx.properties().records_everything
+            && !self.records.is_sorted_by_key(|record| record.t_ns)
+        {
             return self.finish_by_time(cx, tally);
         }
         self.judge(cx, &self.history, None, tally);

@@ -90,7 +90,7 @@ fn appended_configuration<'a>(
 
 /// Whether an entry only repeats the configuration. Other Rafts begin a term with such an entry.
 fn is_no_op(cx: &Context, old: &Configuration, new: &Configuration) -> bool {
-    !cx.coverage.is_kit && old == new
+    !cx.properties().follows_handouts && old == new
 }
 
 pub(super) fn format_servers(servers: &ServerSet) -> String {
@@ -380,8 +380,15 @@ impl Rule for UsesLatestConfiguration {
         }
 
         let (index, latest) = cx.members.configuration_of(server);
+        // A server that has not joined yet need not know the initial configuration.
+        let is_joiner = index == 0 && !latest.is_voter(server) && !cx.properties().follows_handouts;
+        if is_joiner && *reported.active(cx) == Configuration::new(&[]) {
+            return;
+        }
         if reported.active(cx) != latest {
-            let failure = reported.failure(cx, server, record);
+            // A server may adopt a configuration late, but must not keep one that was removed.
+            let is_removed = index < reported.index;
+            let failure = reported.failure(cx, server, record).convention_if(!is_removed);
             let missing = cx.describe_missing_from(server);
             return tally.fail_unless_missing(missing, "a configuration", failure);
         }

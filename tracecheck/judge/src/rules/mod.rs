@@ -100,6 +100,12 @@ pub fn rule(id: &str) -> Option<&'static RuleInfo> {
     rules().iter().find(|info| info.id == id)
 }
 
+/// Whether recorded steps can break this rule. They show no clients, shards or clocks, and none of
+/// the course design's reports.
+pub(crate) fn is_about_steps(id: &str) -> bool {
+    !id.starts_with(['C', 'G', 'K', 'T']) && !["S1", "S2", "M5"].contains(&id)
+}
+
 /// An unknown rule ID.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown rule `{id}`{}", self.hint())]

@@ -174,13 +174,23 @@ fn takes_back_vote(before: TermAndVote, after: TermAndVote) -> bool {
     after.term < before.term || (after.term == before.term && has_lost_vote)
 }
 
+/// Whether a disk has only gained something. A kill after a write, but before its step is recorded,
+/// has that effect.
+fn is_ahead(restored: &Image, old: &Image) -> bool {
+    let (old_last, old_term) = old.log.end();
+    let (_, last_term) = restored.log.end();
+    let snapshot = restored.log.snapshot_index();
+    let keeps_log = restored.log.term_at(old_last) == old_term || snapshot > old_last;
+    snapshot >= old.log.snapshot_index() && (keeps_log || last_term > old_term)
+}
+
 /// Describes a synced entry that is gone although every leader since the disk's term has it, so
 /// that no correct write can have removed it. The kit's own tests damage logs on purpose.
 fn lost_committed_entry(cx: &Context, old: &OldDisk, restored: &Image) -> Option<Difference> {
     let Image { vote, log } = &old.image;
     let index = restored.log.last().saturating_add(1);
     let mut commits = cx.commits.at(index).filter(|commit| commit.term <= vote.term);
-    let is_lost = !cx.coverage.is_kit
+    let is_lost = !cx.properties().has_test_harness
         && old.pending.is_empty()
         && restored.log.snapshot_index() <= log.snapshot_index()
         && commits.any(|commit| log.term_at(index) == Some(commit.entry_term));
@@ -283,15 +293,18 @@ impl Restarts {
             Some(entry) if cx.lost_tails => entry,
             _ => difference,
         };
-        let failure =
-            wrong_disk(server, old, difference).shown_by(at, "the disk after the restart");
+        let failure = wrong_disk(server, old, difference)
+            .convention_if(!is_inexcusable && is_ahead(restored, &old.image))
+            .shown_by(at, "the disk after the restart");
         tally.fail_unless_missing(missing, format_args!("a write by {server}"), failure);
     }
 }
 
 impl Rule for Restarts {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        if !cx.real_disks || record.at.inc <= 1 || cx.order.is_first_incarnation(record.at) {
+        // Steps show every write, so they also show what a disk without syncs must have.
+        let shows_disks = cx.real_disks || cx.properties().marks_steps;
+        if !shows_disks || record.at.inc <= 1 || cx.order.is_first_incarnation(record.at) {
             return;
         }
         let Some(server) = cx.judged(record) else { return };

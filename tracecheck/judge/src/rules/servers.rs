@@ -29,14 +29,14 @@ struct ServerStarts {
 
 impl Rule for ServerStarts {
     fn needs_ordinary_record(&self, cx: &Context, action: Action) -> bool {
-        action == Action::ServerStart || !cx.coverage.is_kit
+        action == Action::ServerStart || !cx.properties().derives_events
     }
 
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let is_start = matches!(record.event, Event::ServerStart { .. });
         let expects_start = match record.server() {
             // Another recorder may write its own events first.
-            Some(server) if !cx.coverage.is_kit && cx.is_judged(server) => {
+            Some(server) if !cx.properties().derives_events && cx.is_judged(server) => {
                 if record.event.action().trace() == Trace::Utrace {
                     return;
                 }

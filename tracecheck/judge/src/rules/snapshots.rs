@@ -6,11 +6,11 @@
 //! record what it does.
 
 use crate::context::{Context, EntryLookup, NO_OP, PerServer, Trigger};
-use crate::needs::Need::{Events, If, InPart};
-use crate::needs::{CAUSES, INSTALLS, LOGS, Occasion, STATES};
+use crate::needs::Need::{Events, If, InPart, Shows};
+use crate::needs::{CAUSES, Detail, INSTALLS, LOGS, Occasion, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use rustc_hash::{FxHashMap, FxHashSet};
-use tracecheck_schema::{Action, Event, Index, Kind, Record, Server, Stamp, Term};
+use tracecheck_schema::{Action, Event, Index, Kind, Record, Server, Stamp, State, Term};
 
 pub(crate) const L10: RuleInfo = RuleInfo {
     id: "L10",
@@ -119,7 +119,7 @@ impl ValidSnapshots {
             return None;
         }
         // Another Raft may store its own snapshot while a leader's entries replace others.
-        if !cx.coverage.is_kit && cx.step(server).handles(Kind::AppendRequest) {
+        if !cx.properties().follows_handouts && cx.step(server).handles(Kind::AppendRequest) {
             return None;
         }
         // It has to remove them if the log conflicts with the snapshot.
@@ -149,7 +149,7 @@ impl ValidSnapshots {
         at: Stamp,
     ) -> Option<Failure> {
         // The labs check the contents of the snapshot instead.
-        if cx.coverage.is_kit {
+        if cx.properties().has_test_harness {
             return None;
         }
         let applied = &mut self.servers.get_mut(server).applied;
@@ -220,7 +220,7 @@ impl ValidSnapshots {
             Some(RecordedIndex { index, .. }) => format!("its last snapshot ends at entry {index}"),
             None => "it had not written a snapshot".to_owned(),
         };
-        let advice = if cx.coverage.is_kit {
+        let advice = if cx.properties().derives_events {
             ""
         } else {
             " If one write does both, record SnapshotWrite first."
@@ -259,12 +259,16 @@ impl Rule for ValidSnapshots {
             }
             Event::SnapshotTaken { index, .. } => {
                 let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
+                // Another Raft may leave its commit index below a snapshot that it has installed.
+                let is_covered = cx.log(server).is_some_and(|log| index <= log.snapshot_index());
                 check_taken(server, index, state.commit_index, at)
+                    .map(|failure| failure.convention_if(is_covered))
                     .or_else(|| self.check_applied(cx, server, index, at))
             }
             Event::SnapshotWrite { index, .. } => {
                 self.servers.get_mut(server).written = Some(RecordedIndex { index, at });
                 self.check_suffix_kept(cx, server, index, record)
+                    .or_else(|| check_conflict_discarded(cx, server, record))
                     .or_else(|| check_not_outdated(cx, server, index, at))
                     .or_else(|| self.check_committed(cx, server, index, at))
             }
@@ -286,9 +290,26 @@ impl Rule for ValidSnapshots {
     }
 }
 
+/// Checks that no entry of an earlier term follows a snapshot (Figure 13, step 7).
+fn check_conflict_discarded(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
+    let Event::SnapshotWrite { index, term, .. } = record.event else { return None };
+    let State { last_index, last_term, .. } = record.state?;
+    if cx.properties().has_contiguous_log || last_index <= index || last_term >= term {
+        return None;
+    }
+    let failure = Failure::new(
+        format!(
+            "{server} stored a snapshot up to entry {index} of term {term}, but kept a conflicting \
+             log, which ends with entry {last_index} of term {last_term}."
+        ),
+        format!("{server} should have discarded its whole log."),
+    );
+    Some(failure.shown_by(record.at, "keeps its old entries"))
+}
+
 /// Checks that a leader's snapshot does not replace a newer one whose entries are gone from the log.
 fn check_not_outdated(cx: &Context, server: Server, index: Index, at: Stamp) -> Option<Failure> {
-    if cx.coverage.is_kit || !cx.step(server).handles(Kind::InstallRequest) {
+    if cx.properties().has_test_harness || !cx.step(server).handles(Kind::InstallRequest) {
         return None;
     }
     let log = cx.log(server)?;
@@ -349,7 +370,7 @@ order, or chunks from different leaders.",
         STATES,
         LOGS,
         CAUSES,
-        InPart(&[INSTALLS, Events(&[Action::SnapshotTaken])]),
+        InPart(&[INSTALLS, Events(&[Action::SnapshotTaken]), Shows(Detail::Digests)]),
     ],
     make: || Box::new(UnchangedSnapshots::default()),
 };
@@ -412,7 +433,8 @@ impl UnchangedSnapshots {
 
     /// Judges the data of a copy, and then everything that applies to an original.
     fn judge_copy(&mut self, cx: &Context, server: Server, snapshot: Snapshot, tally: &mut Tally) {
-        let failure = self.check_data(server, snapshot);
+        let has_digests = cx.coverage.shows(Detail::Digests);
+        let failure = if has_digests { self.check_data(server, snapshot) } else { None };
         if let Some(failure) = failure.or_else(|| self.check_origin(cx, server, snapshot.index)) {
             let claim = format!("the creation of {server}'s snapshot");
             return tally.fail_unless_missing(cx.missing(), claim, snapshot.add_to(failure));
@@ -423,7 +445,7 @@ impl UnchangedSnapshots {
     /// Checks that some service created the snapshot that a leader has sent. The labs' scenarios
     /// may create their own.
     fn check_origin(&self, cx: &Context, server: Server, index: Index) -> Option<Failure> {
-        let may_be_unrecorded = cx.coverage.is_kit
+        let may_be_unrecorded = cx.properties().has_test_harness
             || !cx.coverage.has(Action::SnapshotTaken)
             || cx.has_scripted_server()
             || cx.commits.predates_trace(index)

@@ -247,7 +247,7 @@ struct ReportsFailures;
 /// on its followers and on its leadership at once.
 fn resigns(cx: &Context, server: Server, term: Term) -> bool {
     let before = cx.state_before_step(server);
-    !cx.coverage.is_kit
+    !cx.properties().follows_handouts
         && before.is_some_and(|state| state.role == Role::Leader && state.term == term)
 }
 

@@ -2,8 +2,9 @@
 
 use crate::attempts::{Attempt, Phase};
 use rustc_hash::FxHashMap;
-use std::collections::{BTreeMap, VecDeque};
-use tracecheck_schema::{Event, Kind, Record, Says, Server, Term};
+use std::collections::BTreeMap;
+use tracecheck_judge::pairing::{Answer, Pairing};
+use tracecheck_schema::{Event, Header, Kind, Record, Says, Server, Stamp, Term};
 
 /// The exchanges of each attempt, by the position of its start. A request that is repeated or
 /// duplicated has several. A candidate's vote for itself is an exchange without messages.
@@ -36,7 +37,7 @@ struct ExchangeId {
 }
 
 /// The requests of one phase from a candidate to a voter, and their replies.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy)]
 struct Link {
     candidate: Server,
     voter: Server,
@@ -50,25 +51,24 @@ struct Collector {
     starts: BTreeMap<(Server, Term, Phase), Vec<usize>>,
     /// The exchange of each sent message, by position.
     messages: FxHashMap<usize, ExchangeId>,
-    /// The request that each voter is handling.
-    handling: BTreeMap<Link, ExchangeId>,
-    /// Decided requests whose replies are not sent yet. They wait for the disk, and leave in order.
-    unsent: BTreeMap<Link, VecDeque<ExchangeId>>,
+    pairing: Pairing,
+    /// The exchange of each request that has arrived, by the stamp of its delivery.
+    deliveries: FxHashMap<Stamp, ExchangeId>,
 }
 
 pub(super) fn collect(
+    header: &Header,
     attempts: &[Attempt],
     records: &[Record],
     causes: &[Option<usize>],
 ) -> Exchanges {
-    let mut collector = Collector::default();
+    let pairing = Pairing::new(header.is_from_kit());
+    let mut collector = Collector { pairing, ..Collector::default() };
     for &Attempt { candidate, term, phase, start, .. } in attempts {
         collector.starts.entry((candidate, term, phase)).or_default().push(start);
     }
     for (position, record) in records.iter().enumerate() {
-        if let Event::Crash { server_id } | Event::ServerStart { server_id } = record.event {
-            collector.unsent.retain(|link, _| link.voter != server_id);
-        } else if let Some(server) = record.server() {
+        if let Some(server) = record.server() {
             collector.follow_message(server, position, record, causes[position]);
         }
     }
@@ -93,6 +93,7 @@ impl Collector {
         cause: Option<usize>,
     ) {
         let delivered = cause.and_then(|cause| self.messages.get(&cause)).copied();
+        let answer = self.pairing.observe(record, None);
         match record.event {
             // The request travels to the voter.
             Event::Send {
@@ -112,8 +113,9 @@ impl Collector {
             } => {
                 let link = Link { candidate: from, voter: server, phase: phase_of(kind) };
                 // Without a Send, the cause still shows which attempt sent the request.
-                let id = delivered.or_else(|| self.add_exchange(link, term, cause?));
-                self.receive_request(link, position, id);
+                if let Some(id) = delivered.or_else(|| self.add_exchange(link, term, cause?)) {
+                    self.receive_request(id, position, record.at);
+                }
             }
 
             // The voter decides.
@@ -121,30 +123,25 @@ impl Collector {
             | Event::PreVoteReject { candidate_server_id: candidate, term, .. } => {
                 let link = Link { candidate, voter: server, phase: Phase::PreVote };
                 let is_granted = matches!(record.event, Event::PreVoteConfirm { .. });
-                self.decide(link, term, Decision { position, is_granted });
+                self.decide(link, term, answer, Decision { position, is_granted });
             }
             Event::VoteConfirm { candidate_server_id: candidate, term, .. }
             | Event::VoteReject { candidate_server_id: candidate, term, .. } => {
                 let link = Link { candidate, voter: server, phase: Phase::Election };
                 let is_granted = matches!(record.event, Event::VoteConfirm { .. });
-                self.decide(link, term, Decision { position, is_granted });
+                self.decide(link, term, answer, Decision { position, is_granted });
             }
 
             // The reply travels back.
             Event::Send {
-                kind: kind @ (Kind::PreVoteReply | Kind::VoteReply),
-                to,
-                says,
-                votes_for,
-                ..
+                kind: Kind::PreVoteReply | Kind::VoteReply, to, says, votes_for, ..
             } => {
-                let link = Link { candidate: to, voter: server, phase: phase_of(kind) };
                 let is_granted = match says {
                     Some(Says::Granted(is_granted)) => Some(is_granted),
                     _ if votes_for == Some(to) => Some(true),
                     _ => None,
                 };
-                self.send_reply(link, position, is_granted);
+                self.send_reply(answer, position, is_granted);
             }
             Event::Recv { kind: Kind::PreVoteReply | Kind::VoteReply, .. } => {
                 if let Some(id) = delivered {
@@ -161,10 +158,7 @@ impl Collector {
         self.messages.insert(position, id);
     }
 
-    fn receive_request(&mut self, link: Link, position: usize, delivered: Option<ExchangeId>) {
-        self.handling.remove(&link);
-        let Some(mut id) = delivered else { return };
-
+    fn receive_request(&mut self, mut id: ExchangeId, position: usize, at: Stamp) {
         // Give a duplicate its own exchange, because the voter decides and replies again.
         let original = *self.exchanges.get_mut(id);
         if original.received.is_some() {
@@ -173,31 +167,26 @@ impl Collector {
         }
 
         self.exchanges.get_mut(id).received = Some(position);
-        self.handling.insert(link, id);
+        self.deliveries.insert(at, id);
     }
 
-    fn decide(&mut self, link: Link, term: Term, decision: Decision) {
+    /// Returns the exchange of the request that a record answers, if the trace shows which it is.
+    fn answered(&self, answer: Option<Answer>) -> Option<ExchangeId> {
+        self.deliveries.get(&answer.filter(|answer| answer.is_certain)?.delivery.at).copied()
+    }
+
+    fn decide(&mut self, link: Link, term: Term, answer: Option<Answer>, decision: Decision) {
         // Add an exchange if no request was seen. Other recorders write only the decision.
-        let handled = self.handling.remove(&link);
+        let handled = self.answered(answer);
         let Some(id) = handled.or_else(|| self.add_exchange(link, term, decision.position)) else {
             return;
         };
         self.exchanges.get_mut(id).decision = Some(decision);
-        self.unsent.entry(link).or_default().push_back(id);
+        self.deliveries.extend(answer.map(|answer| (answer.delivery.at, id)));
     }
 
-    fn send_reply(&mut self, link: Link, position: usize, is_granted: Option<bool>) {
-        // Skip the decisions that this reply contradicts: a voter may refuse without replying.
-        let unsent = self.unsent.entry(link).or_default();
-        while unsent.len() > 1
-            && is_granted.is_some_and(|it| it != self.exchanges.get_mut(unsent[0]).is_granted())
-        {
-            unsent.pop_front();
-        }
-
-        // The reply belongs to the oldest decision, or else to the request that is being handled.
-        let decided = unsent.pop_front();
-        let Some(id) = decided.or_else(|| self.handling.remove(&link)) else { return };
+    fn send_reply(&mut self, answer: Option<Answer>, position: usize, is_granted: Option<bool>) {
+        let Some(id) = self.answered(answer) else { return };
         self.messages.insert(position, id);
 
         // Take a missing decision from the reply. A server that the test plays records only its

@@ -149,7 +149,7 @@ impl<'a> Inquiry<'a> {
             has_line_numbers,
             faults: std::mem::take(&mut background.faults).finish(),
             background,
-            exchanges: exchanges::collect(&attempts, records, &causes),
+            exchanges: exchanges::collect(header, &attempts, records, &causes),
             attempts,
             causes,
             lost_messages,

@@ -37,7 +37,7 @@ fn families_of(info: &RuleInfo) -> String {
 
 pub(crate) fn list(out: &mut Output) -> anyhow::Result<Status> {
     for info in rules() {
-        let text = format!("{} [{}]", info.sentence, families_of(info));
+        let text = format!("{} ({}) [{}]", info.sentence, info.class().name(), families_of(info));
         out.paragraph(&format!("{:<4} lab {:<3} ", info.id, info.lab), &text)?;
     }
     Ok(Status::Pass)
@@ -138,6 +138,7 @@ fn explain_rule(info: &RuleInfo, out: &mut Output) -> anyhow::Result<Status> {
     out.line(&format!("{} (from lab {})\n", info.id, info.lab))?;
     out.paragraph("", info.sentence)?;
     out.paragraph("Source: ", info.source)?;
+    out.paragraph("Checks: ", info.class().name())?;
     out.paragraph("Reads: ", &families_of(info))?;
     out.line("")?;
     out.paragraph("", info.explanation)?;

@@ -6,7 +6,10 @@ use crate::heartbeats::Heartbeats;
 use crate::output::{Output, print_error};
 use crate::questions::parse_op;
 use crate::trace::read_ahead;
+use anyhow::Context;
 use std::collections::BTreeSet;
+use std::error::Error;
+use std::str::FromStr;
 use tracecheck::columns::Table;
 use tracecheck::outages::{Outage, Outages};
 use tracecheck::read::TRACING_KIT;
@@ -22,7 +25,7 @@ pub(crate) struct Args {
     pub(crate) files: Vec<String>,
     /// Show only these nodes, for example `s1,s2`.
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
-    node: Vec<Node>,
+    node: Vec<String>,
     /// Show only these traces.
     #[arg(long, value_delimiter = ',', value_name = "TRACES",
           value_parser = ["strace", "ctrace", "etrace", "ltrace", "ktrace", "ntrace", "utrace"])]
@@ -57,6 +60,16 @@ pub(crate) fn parse_time(text: &str) -> anyhow::Result<u64> {
     }
 }
 
+/// Parses the values of `--node`. The run must be open, because steps name their own servers.
+pub(crate) fn parse_names<T: FromStr<Err: Error + Send + Sync + 'static>>(
+    names: &[String],
+) -> anyhow::Result<Vec<T>> {
+    // A server that is recorded as a number is shown with an `s`.
+    let parse =
+        |name: &String| name.parse().or_else(|error| format!("s{name}").parse().or(Err(error)));
+    names.iter().map(parse).collect::<Result<_, _>>().context("invalid value for --node")
+}
+
 /// Selects the records to show.
 struct Filter<'a> {
     args: &'a Args,
@@ -75,10 +88,10 @@ impl Args {
 }
 
 impl<'a> Filter<'a> {
-    fn new(args: &'a Args) -> Filter<'a> {
+    fn new(args: &'a Args, nodes: &[Node]) -> Filter<'a> {
         Filter {
             args,
-            nodes: args.node.iter().copied().collect(),
+            nodes: nodes.iter().copied().collect(),
             heartbeats: Heartbeats::default(),
             hidden_heartbeats: 0,
             subjects: Subjects::default(),
@@ -164,8 +177,9 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         }
     };
     let options = ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
-    let table = layout(args, &header, &options);
-    let mut filter = Filter::new(args);
+    let nodes: Vec<Node> = parse_names(&args.node)?;
+    let table = layout(&nodes, &header, &options);
+    let mut filter = Filter::new(args, &nodes);
 
     // The first pass finds the outages, and the operation in each log entry.
     let mut outages = Outages::default();
@@ -178,7 +192,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         }
     });
     let outages = outages.finish();
-    check_nodes(&args.node, &header, recorded_nodes)?;
+    check_nodes(&nodes, &header, recorded_nodes)?;
 
     // The second pass prints the rows.
     let mut overwrites = Overwrites::default();
@@ -248,12 +262,12 @@ fn check_nodes(
 }
 
 /// Returns a table with a column for each selected node, or by default for each server.
-fn layout<'a>(args: &Args, header: &Header, options: &'a ColumnOptions) -> Table<'a> {
-    let table = if args.node.is_empty() {
+fn layout<'a>(nodes: &[Node], header: &Header, options: &'a ColumnOptions) -> Table<'a> {
+    let table = if nodes.is_empty() {
         let servers = header.servers.iter().map(|server| Node::from(*server)).collect();
         Table::new(servers, options).with_clients_across()
     } else {
-        Table::new(args.node.clone(), options).with_named_rows()
+        Table::new(nodes.to_vec(), options).with_named_rows()
     };
     if header.kit == TRACING_KIT { table.with_line_numbers() } else { table }
 }

@@ -46,7 +46,8 @@ enum Command {
     /// file of a real run that is passed alone.
     ///
     /// If the trace is not from raftlab's own recorder, rules that need events it does not record
-    /// are reported as not checked.
+    /// are reported as not checked. In a trace of steps, a departure from the paper on which safety
+    /// does not rest is only a warning.
     Check(check::Args),
     /// Write a web page that shows servers, messages and states over time. Exit codes: 0 success, 2
     /// unreadable input, 3 truncated trace.

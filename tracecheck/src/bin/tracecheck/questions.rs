@@ -40,7 +40,7 @@ pub(crate) struct ElectionsArgs {
     input: Input,
     /// Show only these servers, for example `s1,s2`.
     #[arg(long, value_delimiter = ',', value_name = "SERVERS")]
-    node: Vec<Server>,
+    node: Vec<String>,
 }
 
 #[derive(clap::Args)]
@@ -171,15 +171,16 @@ pub(crate) fn summary(args: &SummaryArgs, out: &mut Output) -> anyhow::Result<St
 
 pub(crate) fn elections(args: &ElectionsArgs, out: &mut Output) -> anyhow::Result<Status> {
     print_answers_about(&args.input, out, |inquiry| {
+        let selected: Vec<Server> = crate::log::parse_names(&args.node)?;
         let known = inquiry.raft_servers();
         if known.is_empty() {
             bail!("no server in this trace runs Raft; use `tracecheck log` to see its events");
         }
-        if let Some(unknown) = args.node.iter().find(|server| !known.contains(server)) {
+        if let Some(unknown) = selected.iter().find(|server| !known.contains(server)) {
             let names: Vec<String> = known.iter().map(Server::to_string).collect();
             bail!("no Raft events of {unknown}; choose one of {}", names.join(", "));
         }
-        let servers = if args.node.is_empty() { &known } else { &args.node };
+        let servers = if selected.is_empty() { &known } else { &selected };
         Ok(servers.iter().map(|server| inquiry.elections(*server)).collect())
     })
 }

@@ -2,7 +2,7 @@
 //! another for the events.
 
 use crate::Status;
-use crate::files::{Files, InputError};
+use crate::files::{self, Files, InputError};
 use crate::input;
 use std::cell::RefCell;
 use std::io::BufRead;
@@ -58,7 +58,10 @@ impl<'a> Trace<'a> {
         if self.is_merged() {
             return Ok(None);
         }
-        let Ok(input) = self.input() else { return Ok(None) };
+        let Ok(mut input) = self.input() else { return Ok(None) };
+        if files::has_steps(&mut input) {
+            return Ok(None);
+        }
         match load_annotated(input, None) {
             Ok((Loaded { format: Format::Raftlab | Format::Tracing, .. }, _)) => Ok(None),
             Err(LoadError::Trace(_) | LoadError::Empty | LoadError::NoFormat(_)) => Ok(None),
@@ -131,7 +134,7 @@ impl<'a> Trace<'a> {
 /// Reads a run in advance, for what only later records show. Reads nothing from a pipe, which
 /// cannot be read a second time.
 pub(crate) fn read_ahead(paths: &[String], on_record: impl FnMut(Record)) {
-    if paths.iter().all(|path| input::is_regular_file(path))
+    if paths.iter().all(|path| input::can_reopen(path))
         && let Ok((_, mut files)) = Files::of_run(paths)
     {
         files.in_causal_order().flatten().for_each(on_record);

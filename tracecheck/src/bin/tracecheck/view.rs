@@ -119,6 +119,9 @@ fn describe_verdicts(verdicts: &Verdicts, earliest_first: &[Violation]) -> Strin
     match (verdicts.overall(), earliest_first.first()) {
         (_, Some(violation)) if violation.rule.id == "run" => "the run failed".to_owned(),
         (_, Some(violation)) => format!("{} was violated", violation.rule.id),
+        (Overall::Pass, None) if !verdicts.warnings().is_empty() => {
+            "no safety rule was violated".to_owned()
+        }
         (Overall::Pass, None) => match verdicts.not_checked().len() {
             0 if !verdicts.partly_checked().is_empty() => {
                 "no rule was violated, but some were checked only in part".to_owned()

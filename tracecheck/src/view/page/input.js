@@ -148,7 +148,7 @@ function clearFilters() {
 function showFilters() {
   const terms = [...new Set(records.beliefs.map(([term]) => term))].filter(Boolean).sort((a, b) => a - b);
   const keys = [...new Set(data.clients.operations.map((op) => op.key))].filter(Boolean).sort();
-  const clients = lanes.filter((name) => name.startsWith("c"));
+  const clients = lanes.filter((_, of) => isClient(of));
   const methods = [...new Set(methodOf)].filter(Boolean).sort();
   const fade = make("input", { type: "checkbox", checked: chosen.fade, onchange: (event) => { chosen.fade = event.target.checked; refresh(); } });
   fill(byId("filters"), checkboxes("Lanes", lanes.map((name, of) => [name, of]), chosen.hidden),

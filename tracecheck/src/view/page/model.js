@@ -60,7 +60,7 @@ const methodOf = Array.from({ length: isOwnProtocol ? count : 0 }, (_, i) => act
 /** Maps each record inside a span to the start of the outermost span. */
 const outermostSpan = new Map(data.spans);
 
-function isClient(of) { return lanes[of].startsWith("c"); }
+function isClient(of) { return lanes[of].startsWith("c") && !Object.values(data.servers).includes(lanes[of]); }
 function action(i) { return data.actions[records.action[i]][0]; }
 function traceOf(i) { return data.actions[records.action[i]][1]; }
 function phrase(i) { return records.phrases[records.phrase[i]]; }

@@ -32,15 +32,16 @@ function failureTexts() {
 }
 
 function passTexts() {
-  const { held, notChecked, partlyChecked, waived, obligations } = data.verdict;
+  const { held, notChecked, partlyChecked, waived, warnings, obligations } = data.verdict;
   const hasGaps = notChecked || partlyChecked || waived.length;
-  const sentence = hasGaps ? "No rule was violated." : "Every rule held.";
+  let sentence = hasGaps ? "No rule was violated." : "Every rule held.";
+  if (warnings.length) sentence = `No safety rule was violated, but there ${warnings.length === 1 ? "is" : "are"} ${plural(warnings.length, "warning")}.`;
 
   let counts = `${plural(held, "rule")} held, ${plural(obligations, "obligation")} met. `;
   if (notChecked) counts += `${plural(notChecked, "rule")} could not be checked with these events. `;
   if (partlyChecked) counts += `${plural(partlyChecked, "rule")} could be checked only in part. `;
   counts += "The other rules did not apply.";
-  return { badge: "✓ passed", sentence, expected: counts, rule: "" };
+  return { badge: "✓ passed", sentence, expected: counts, rule: warnings.map(([id, text]) => `${id}: ${text}`).join(" ") };
 }
 
 /** Returns the verdict's badge, and its three lines by the IDs of their elements. */
@@ -234,7 +235,7 @@ function serverRow(server, log, indexes, i) {
     rowHead(lanes[server]),
     make("td", {}, role, fault ? make("span", { className: "fault" }, fault) : null),
     termCell(state?.term),
-    make("td", {}, state?.vote ? `s${state.vote}` : "–"),
+    make("td", {}, state?.vote ? data.servers[state.vote] ?? `s${state.vote}` : "–"),
     ...logCells(log, state, indexes));
 }
 

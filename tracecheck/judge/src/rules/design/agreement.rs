@@ -1,9 +1,9 @@
 //! Each event agrees with the node that records it (DS7), and with that node's state (DS8).
 
-use crate::context::Context;
+use crate::context::{Context, RecordedState};
 use crate::needs::Need::InPart;
 use crate::needs::{LOGS, VOTES};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{role_name, server_or_none};
 use tracecheck_schema::{Action, EntryId, Event, Index, Record, Role, Server, State, Term};
 
@@ -86,7 +86,7 @@ fn describe_wrong_server(cx: &Context, server: Server, event: &Event) -> Option<
             Some("for itself".to_owned())
         }
         // In the labs, such a message is merely lost.
-        Event::AppendEntry { .. } if cx.coverage.is_kit => None,
+        Event::AppendEntry { .. } if cx.properties().has_test_harness => None,
         Event::ServerFail { server_id } | Event::AppendEntry { to: server_id, .. }
             if !is_member(cx, server, server_id) =>
         {
@@ -139,6 +139,7 @@ the state.",
         Action::AppendReject,
         Action::CoordCommit,
         Action::ServerCommit,
+        Action::Recv,
     ]),
     needs: &[VOTES, InPart(&[LOGS])],
     make: || Box::new(MatchesState),
@@ -168,16 +169,25 @@ enum Mismatch {
 /// Compares the end of the log in a state with the server's writes. Rule E7 judges votes by the
 /// former, and the rules about the log read the latter.
 fn find_log_mismatch(cx: &Context, server: Server, state: &State) -> Option<Mismatch> {
-    let log = cx.log(server).filter(|log| log.last() > log.unknown_upto())?;
-    let (index, term) = (log.last(), log.term_at(log.last())?);
-    let difference = (state.last_term, state.last_index).cmp(&(term, index));
-    // A server with a real disk may put off a write, and a new leader appends in the same step.
-    let may_be_ahead = cx.real_disks || state.role == Role::Leader;
-    let agrees = difference.is_eq() || (difference.is_gt() && may_be_ahead);
-    if agrees || !cx.coverage.shows_logs() {
-        return None;
-    }
+    let (index, term) = cx.differing_log_end(server, state).filter(|(index, _)| *index > 0)?;
     Some(Mismatch::Writes { index, term })
+}
+
+/// Reports a step after which the state and the writes show different logs.
+fn report_step(
+    cx: &Context,
+    after: RecordedState,
+    (index, term): (Index, Term),
+    tally: &mut Tally,
+) {
+    let RecordedState { state, at } = after;
+    let server = at.node;
+    let failure = Failure::new(
+        format!("{server} ended a step {}.", Mismatch::Writes { index, term }.describe(&state)),
+        format!("The log of {server} should have changed exactly as its recorded writes say."),
+    );
+    let failure = failure.shown_by(at, "the end of the step");
+    tally.fail_unless_missing(cx.describe_missing_from(server), "a write", failure);
 }
 
 /// Compares an event with the state after its step: first the term, then the role and the vote,
@@ -289,12 +299,23 @@ impl Mismatch {
 }
 
 impl Rule for MatchesState {
+    fn needs_ordinary_record(&self, cx: &Context, action: Action) -> bool {
+        action != Action::Recv || !cx.properties().has_contiguous_log
+    }
+
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        if let Some((after, written)) = cx.first_log_mismatch {
+            return report_step(cx, after, written, tally);
+        }
+        if let Event::Recv { .. } = record.event {
+            return;
+        }
+
         // The rules that depend on a state report a missing one.
         let (Some(server), Some(state)) = (cx.judged(record), &record.state) else { return };
         let mut mismatch = find_mismatch(&record.event, state);
         let is_vote = matches!(record.event, Event::VoteRequest { .. } | Event::VoteConfirm { .. });
-        if mismatch.is_none() && is_vote {
+        if mismatch.is_none() && is_vote && !cx.properties().marks_steps {
             mismatch = find_log_mismatch(cx, server, state);
         }
         let Some(mismatch) = mismatch else { return tally.met() };
@@ -304,7 +325,20 @@ impl Rule for MatchesState {
             format!("{server} recorded {name} {}.", mismatch.describe(state)),
             format!("The state of {server} after the step should agree with the event."),
         );
-        let failure = failure.shown_by(record.at, "contradicts its state");
+        // The rules about elections notice if a wrong role does harm.
+        let failure = failure
+            .convention_if(matches!(mismatch, Mismatch::Role))
+            .shown_by(record.at, "contradicts its state");
         tally.fail_unless_missing(cx.describe_missing_from(server), "a write", failure);
+    }
+
+    fn finish(&mut self, cx: &Context, _end: End, tally: &mut Tally) {
+        // Unless steps are marked, the records of the last ones may be incomplete.
+        let mut last_steps = cx.servers_seen().filter(|_| cx.properties().marks_steps);
+        let mismatch =
+            cx.first_log_mismatch.or_else(|| last_steps.find_map(|it| cx.log_mismatch(it)));
+        if let Some((after, written)) = mismatch {
+            report_step(cx, after, written, tally);
+        }
     }
 }

@@ -4,7 +4,6 @@
 use crate::context::{Context, PerServer, Trigger};
 use crate::needs::Need::{Events, InPart};
 use crate::needs::{ARRIVALS, CAUSES, VOTERS};
-use crate::quorum::ServerSet;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, Kind, Record, Server, Stamp, Term};
@@ -39,7 +38,7 @@ fn is_abandoned(cx: &Context, server: Server, reason: Stamp, term: Term) -> bool
     let Some(view) = cx.server(server) else { return false };
     let is_late_reply =
         matches!(view.step.trigger, Trigger::Message { kind, .. } if kind.is_reply());
-    !cx.coverage.is_kit
+    !cx.properties().follows_handouts
         && cx.coverage.has(Action::PreVoteRequest)
         && view.timeout == Some(reason)
         && view.heard_leader_term == Some(term.saturating_sub(1))
@@ -58,9 +57,7 @@ impl TimesOutFirst {
         let previous = self.last_proposals.get_mut(server).replace(at);
 
         // A server that is a quorum by itself need not wait for a timeout.
-        let alone = ServerSet::from_slice(&[server]);
-        let mut periods = cx.members.used_in_step(server).iter();
-        let is_only_voter = periods.any(|period| period.configuration.shortfall(&alone).is_none());
+        let is_only_voter = cx.is_only_voter(server);
         // Without Recv events, only its cause shows that a TimeoutNow led to the candidacy.
         let is_successor = !cx.coverage.has(Action::Recv) && record.cause.is_some();
         if has_reason || is_only_voter || is_successor {

@@ -5,7 +5,8 @@ use crate::needs::Need::{Events, InPart};
 use crate::needs::{ARRIVALS, STATES};
 use crate::quorum::ServerSet;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term};
+use raftlab_types::sorted::SortedMap;
+use tracecheck_schema::{Action, EntryId, Event, Index, Record, Role, Server, Stamp, State, Term};
 
 pub(crate) const DS5: RuleInfo = RuleInfo {
     id: "DS5",
@@ -41,6 +42,52 @@ A common bug is a heartbeat task that keeps running after the server has stepped
 struct ActsAsElected {
     /// The last election that each server won.
     leaderships: PerServer<Option<Leadership>>,
+    /// How each leadership ended, if the trace has states.
+    step_downs: SortedMap<(Server, Term), StepDown>,
+}
+
+/// A CoordStepDown record.
+#[derive(Clone, Copy)]
+struct StepDown {
+    at: Stamp,
+    /// The last index that the server had as the leader.
+    last_index: Index,
+}
+
+impl StepDown {
+    fn new(cx: &Context, server: Server, term: Term, record: &Record) -> Option<StepDown> {
+        // It may have appended in its last step.
+        let states = [cx.state_before_step(server), record.state.as_ref()];
+        let states = states.into_iter().flatten().filter(|state| state.term == term);
+        Some(StepDown { at: record.at, last_index: states.map(|state| state.last_index).max()? })
+    }
+
+    /// Checks that a late AppendEntries has only what the leader could have sent in its term. Its
+    /// receiver would otherwise take another leader's log for that one's.
+    fn check_contents(&self, server: Server, record: &Record) -> Option<Failure> {
+        let Event::AppendEntry { to, term, prev_index, prev_term, ref entries, .. } = record.event
+        else {
+            return None;
+        };
+        let EntryId(index, entry_term, _) =
+            entries.last().copied().unwrap_or(EntryId(prev_index, prev_term, 0));
+        if entry_term <= term && index <= self.last_index {
+            return None;
+        }
+
+        let failure = Failure::new(
+            format!(
+                "{server} sent {to} an AppendEntries RPC in term {term} that ends with entry \
+                 {index} of term {entry_term}, which it received only after it had stepped down."
+            ),
+            format!("{server} should have read its term and its log while it was the leader."),
+        );
+        Some(
+            failure
+                .shown_by(self.at, "no longer the leader")
+                .shown_by(record.at, "sent in the old term"),
+        )
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -65,7 +112,7 @@ struct LaterTerm {
 impl LaterTerm {
     /// Whether another recorder's server may still be handling the message that brought the term.
     fn may_be_current_step(self, cx: &Context, server: Server) -> bool {
-        !cx.coverage.is_kit
+        !cx.properties().derives_events
             && matches!(self.trigger, Trigger::Message { .. })
             && self.trigger == cx.step(server).trigger
     }
@@ -127,8 +174,8 @@ impl Leadership {
         }
 
         // Without a state, rely on the events that the server has recorded for later terms.
-        let is_too_late =
-            !cx.coverage.is_kit && self.is_after_last_step(cx.step(server).trigger, record);
+        let is_too_late = !cx.properties().derives_events
+            && self.is_after_last_step(cx.step(server).trigger, record);
         if record.state.is_none()
             && let Some(ended) = self.ended
             && (is_too_late || !ended.may_be_current_step(cx, server))
@@ -195,12 +242,39 @@ impl Rule for ActsAsElected {
             }
             _ => Err(NOT_ELECTED),
         };
-        if !cx.coverage.is_kit
+        if !cx.properties().derives_events
             && let Some(leadership) = last_leadership
         {
             leadership.note_action(cx.step(server).trigger, record);
         }
+
+        // A former leader may still send what it could have sent before, which is like a delay.
+        let mut late = None;
+        if let Some(term) = event_term
+            && !cx.properties().follows_handouts
+        {
+            if let Event::CoordStepDown { .. } = record.event
+                && let Some(step_down) = StepDown::new(cx, server, term, record)
+            {
+                self.step_downs.insert((server, term), step_down);
+            }
+            let step_down = self.step_downs.get(&(server, term)).filter(|it| it.at.inc == at.inc);
+            if let Some(failure) = step_down.and_then(|it| it.check_contents(server, record)) {
+                return tally.fail(failure);
+            }
+            late = step_down.copied().filter(|_| cx.properties().marks_steps);
+        }
         let Err(Problem { text, witness }) = result else { return tally.met() };
+        if let (Event::AppendEntry { to, term, .. }, Some(step_down)) = (&record.event, late) {
+            let failure = Failure::new(
+                format!(
+                    "{server} sent {to} an AppendEntries RPC in term {term} after it had stepped down."
+                ),
+                format!("{server} should have stopped sending when it was no longer the leader."),
+            );
+            let failure = failure.convention().shown_by(step_down.at, "no longer the leader");
+            return tally.fail(failure.shown_by(at, "sent in the old term"));
+        }
 
         let name = record.event.action().name();
         let scope = event_term.map(|term| format!(" for term {term}")).unwrap_or_default();

@@ -12,7 +12,7 @@ use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{in_parentheses, pluralize};
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
-use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp, Term};
+use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Term};
 
 /// How far a server has got in sending entries to one follower, or in confirming them.
 ///
@@ -70,7 +70,6 @@ the end of the request; falling through to the success path after a rejection.",
     example: include_str!("../examples/DS4.jsonl"),
     wants: Wants::Only(&[
         Action::AppendEntry,
-        Action::Recv,
         Action::AppendConfirm,
         Action::AppendReject,
     ]),
@@ -88,10 +87,6 @@ struct AnswersRequests {
 struct Follower {
     /// What each leader has sent to this server, keyed by term and leader.
     requests: SortedMap<(Term, Server), Progress>,
-    /// The number of recorded deliveries that have no answer yet.
-    unanswered: u64,
-    /// The term of the last delivery.
-    term: Term,
     last_answer: Option<Answer>,
 }
 
@@ -147,8 +142,7 @@ impl Follower {
     /// Checks that this answer has a delivery of its own.
     fn check_delivery(&mut self, cx: &Context, answer: Answer) -> Option<Failure> {
         let previous = self.last_answer.replace(answer);
-        if self.unanswered > 0 {
-            self.unanswered -= 1;
+        if cx.answer.is_some_and(|paired| paired.delivery.has_recv) {
             return None;
         }
 
@@ -184,21 +178,11 @@ impl Follower {
 impl Rule for AnswersRequests {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
-        // Note requests and deliveries. Only answers are judged; a rejection confirms no entry.
+        // Note requests. Only answers are judged; a rejection confirms no entry.
         let (leader, term, confirmed) = match record.event {
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
                 let requests = self.followers.get_mut(to).requests.get_or_default((term, server));
                 return requests.advance(cx, last_index(prev_index, entries), record.at);
-            }
-            Event::Recv { kind: Kind::AppendRequest, term, .. } => {
-                let follower = self.followers.get_mut(server);
-                // Another Raft may leave a stale request unanswered.
-                if !cx.coverage.is_kit && follower.term != term {
-                    follower.term = term;
-                    follower.unanswered = 0;
-                }
-                follower.unanswered += 1;
-                return;
             }
             Event::AppendConfirm { to, term, match_index }
                 if cx.may_confirm_committed(record, match_index) =>

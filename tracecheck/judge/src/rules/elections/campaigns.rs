@@ -19,12 +19,12 @@ pub(crate) const E11: RuleInfo = RuleInfo {
 An election raises the term, and the higher term deposes a working leader. So a server first asks
 for pre-votes, and continues only if it could win: the quorum is the same as for votes. A learner
 or a removed server must not lead at all. Only while its removal may be uncommitted can the others
-still need it as their leader.
+still need it as their leader. In a trace of steps, the rule also reports a leader that goes on after that.
 Common bugs: counting refused pre-votes, or those for an earlier term; counting learners, or only
 one half of a joint configuration; starting an election on a learner, after a timeout or a
 TimeoutNow.",
     example: include_str!("../examples/E11.jsonl"),
-    wants: Wants::Only(&[Action::PreVoteConfirm, Action::Proposal]),
+    wants: Wants::Only(&[Action::PreVoteConfirm, Action::Proposal, Action::CoordCommit]),
     needs: &[
         STATES,
         VOTERS,
@@ -107,7 +107,7 @@ impl ValidCampaigns {
         // The kit's replies need not carry the term that was requested.
         if let Trigger::Message { term: other, .. } = cx.step(server).trigger
             && other != term
-            && !cx.coverage.is_kit
+            && !cx.properties().follows_handouts
             && let Some(reply) = cx.server(server).and_then(|view| view.last_recv)
         {
             failure = failure.shown_by(reply, format!("the last reply, with term {other}"));
@@ -116,7 +116,30 @@ impl ValidCampaigns {
     }
 }
 
+/// Checks that a leader has stepped down, if its removal was committed before this step.
+fn check_still_leads(cx: &Context, server: Server, at: Stamp) -> Option<Failure> {
+    let period = cx.members.at_step_start(server);
+    if period.configuration.is_voter(server)
+        || period.index > cx.state_before_step(server)?.commit_index
+    {
+        return None;
+    }
+    let failure = Failure::new(
+        format!(
+            "{server} remained the leader, but it is not a voter in the committed configuration of \
+             entry {}.",
+            period.index
+        ),
+        format!("{server} should have stepped down when it committed that entry."),
+    );
+    Some(failure.shown_by(at, "commits a later entry"))
+}
+
 impl Rule for ValidCampaigns {
+    fn needs_ordinary_record(&self, cx: &Context, action: Action) -> bool {
+        action != Action::CoordCommit || cx.properties().marks_steps
+    }
+
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let term = match record.event {
@@ -125,6 +148,12 @@ impl Rule for ValidCampaigns {
                 let pre_votes = self.pre_votes.get_or_default((term, candidate_server_id));
                 if pre_votes.iter().all(|pre_vote| pre_vote.voter != server) {
                     pre_votes.push(PreVote { voter: server, at: record.at });
+                }
+                return;
+            }
+            Event::CoordCommit { .. } if cx.properties().marks_steps => {
+                if let Some(failure) = check_still_leads(cx, server, record.at) {
+                    tally.fail(failure);
                 }
                 return;
             }

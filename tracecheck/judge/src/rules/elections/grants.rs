@@ -211,7 +211,9 @@ impl RefusedVote<'_> {
             }
             _ => true,
         };
+        let State { term, voted_for, .. } = self.voter_state;
         self.check_higher_term().is_none()
+            || (term == self.term && voted_for.is_some_and(|to| to != self.candidate))
             || self.check_other_vote().is_none()
             || may_be_behind
             || self.check_live_leader().is_none()
@@ -348,7 +350,7 @@ impl Rule for ValidRefusals {
         let refusal = RefusedVote { cx, voter, candidate, term, voter_state: state };
         let invalid_reason = match reason {
             // Another recorder need not say why.
-            None if !cx.coverage.is_kit && refusal.has_any_reason(record.at) => None,
+            None if !cx.properties().gives_reasons && refusal.has_any_reason(record.at) => None,
             None => Some(refusal.missing_reason_failure()),
             Some(RejectReason::HigherTerm) => refusal.check_higher_term(),
             Some(RejectReason::OtherVote) => refusal.check_other_vote(),

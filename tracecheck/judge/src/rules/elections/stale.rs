@@ -1,13 +1,12 @@
 //! Messages from an older term have no effect (E9).
 
-use crate::context::{Context, Inbox, RecordedState, Step};
-use crate::needs::Need::Events;
-use crate::needs::{ARRIVALS, CAUSES, STATES};
+use crate::context::{Context, RecordedState, Step};
+use crate::needs::Need::{Events, InPart, Shows};
+use crate::needs::{ARRIVALS, CAUSES, Detail, STATES, TIMEOUTS};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{join_and, message_name, role_name, server_or_none, timer_name};
-use raftlab_types::sorted::SortedMap;
 use rustc_hash::FxHashMap;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term, Timer};
 
 pub(crate) const E9: RuleInfo = RuleInfo {
@@ -28,14 +27,12 @@ Common bugs: resetting the timer before checking the term; counting a late vote 
 an earlier term; stepping down because of an old message.",
     example: include_str!("../examples/E9.jsonl"),
     wants: Wants::Only(&[Action::Recv, Action::Send, Action::VoteConfirm, Action::AppendConfirm]),
-    needs: &[Events(&[Action::VoteReject, Action::CoordFail]), ARRIVALS, STATES, CAUSES],
+    needs: &[Events(&[Action::VoteReject]), TIMEOUTS, ARRIVALS, STATES, CAUSES, InPart(&[Shows(Detail::Timers)])],
     make: || Box::new(IgnoresStaleMessages::default()),
 };
 
 #[derive(Default)]
 struct IgnoresStaleMessages {
-    /// The terms of unanswered vote requests. Replies are sent in the order the requests arrived.
-    requests: SortedMap<Inbox, VecDeque<Term>>,
     /// Replies that carry the voter's own, lower term, mapped to the term of the request that they
     /// answer.
     request_terms: FxHashMap<Stamp, Term>,
@@ -50,23 +47,17 @@ impl IgnoresStaleMessages {
         self.request_terms.get(&cause).or(earlier.next_back().map(|(_, term)| term))
     }
 
-    /// Matches a vote reply with its request.
-    fn match_vote_reply(&mut self, cx: &Context, record: &Record) {
-        let Some(voter) = record.server() else { return };
+    /// Notes the term of the request that a vote reply answers.
+    fn note_vote_reply(&mut self, cx: &Context, record: &Record) {
         match record.event {
             Event::Recv { kind: Kind::VoteRequest, term, .. } if !cx.coverage.has(Action::Send) => {
                 self.arrivals.insert(record.at, term);
             }
-            Event::Recv { kind: Kind::VoteRequest, from, term, .. } => {
-                self.requests.get_or_default(Inbox::new(voter, record, from)).push_back(term);
-            }
-            Event::Send { kind: Kind::VoteReply, to, term, .. } => {
-                let requests = self.requests.get_mut(&Inbox::new(voter, record, to));
-                let requested_term = requests.and_then(VecDeque::pop_front);
-                if let Some(requested_term) = requested_term
-                    && requested_term > term
+            Event::Send { kind: Kind::VoteReply, term, .. } => {
+                if let Some(answer) = cx.answer
+                    && answer.delivery.term > term
                 {
-                    self.request_terms.insert(record.at, requested_term);
+                    self.request_terms.insert(record.at, answer.delivery.term);
                 }
             }
             _ => {}
@@ -76,7 +67,7 @@ impl IgnoresStaleMessages {
 
 impl Rule for IgnoresStaleMessages {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        self.match_vote_reply(cx, record);
+        self.note_vote_reply(cx, record);
 
         let Some(server) = cx.judged(record) else { return };
         let Event::Recv { kind, from, term, armed, .. } = &record.event else {
@@ -152,8 +143,10 @@ impl Rule for IgnoresStaleMessages {
             )
         };
 
+        let loses_data = can_lose_data(&step, &before, &after);
         let failure = Failure::new(message, expected)
-            .with_data_loss(can_lose_data(&step, &before, &after))
+            .with_data_loss(loses_data)
+            .convention_if(!loses_data)
             .shown_by(at, format!("{server} is in term {}", before.term))
             .shown_by(record.at, format!("a message with term {term}"));
 

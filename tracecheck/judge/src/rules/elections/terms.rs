@@ -2,7 +2,7 @@
 
 use crate::context::{Context, PerServer, Trigger};
 use crate::needs::Need::{Events, InPart};
-use crate::needs::{ARRIVALS, DISKS, STATES};
+use crate::needs::{ARRIVALS, DISKS, STATES, TIMEOUTS};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{message_name, role_name};
 use tracecheck_schema::{
@@ -183,7 +183,8 @@ impl ServerTerms {
                 format!("{server} should have recorded Proposal first."),
             )
         };
-        let failure = failure.shown_by(record.at, "requests votes");
+        // E3, E4 and E6 notice if such an election does harm.
+        let failure = failure.convention().shown_by(record.at, "requests votes");
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Proposal", failure);
     }
 
@@ -221,6 +222,7 @@ impl ServerTerms {
             format!("{server} became a candidate in term {term}, which was not a new term for it."),
             format!("{server} should have incremented the highest term it had seen."),
         )
+        .convention()
         .shown_by(at, note);
         if at != record.at {
             failure = failure.shown_by(record.at, "becomes a candidate");
@@ -250,7 +252,7 @@ A common bug is to check the term of requests but not of replies.",
         Action::ServerStart,
         Action::Crash,
     ]),
-    needs: &[Events(&[Action::VoteReject, Action::CoordFail]), ARRIVALS, STATES],
+    needs: &[Events(&[Action::VoteReject]), TIMEOUTS, ARRIVALS, STATES],
     make: || Box::new(AdoptsHigherTerms::default()),
 };
 
@@ -295,6 +297,7 @@ impl IgnoredTerm {
             message_name(kind)
         );
         Failure::new(message, format!("{server} should have become a follower in term {term}."))
+            .convention()
             .shown_by(at, format!("{server} receives term {term} and stays in term {own_term}"))
     }
 }
@@ -327,7 +330,8 @@ fn check_stepped_down(
         format!("{server} should have become a follower in term {term}."),
     );
     // The term could then have two leaders.
-    Some(failure.with_data_loss(after.role == Role::Leader))
+    let leads = after.role == Role::Leader;
+    Some(failure.with_data_loss(leads).convention_if(!leads))
 }
 
 impl Rule for AdoptsHigherTerms {
@@ -389,7 +393,8 @@ impl Rule for AdoptsHigherTerms {
 
         // A server with a live leader may ignore the term. In the labs, its reply must say so.
         // Another Raft may give no reason, or drop the request.
-        if !cx.coverage.is_kit && cx.server(server).is_some_and(|view| view.has_live_leader(&state))
+        if !cx.properties().gives_reasons
+            && cx.server(server).is_some_and(|view| view.has_live_leader(&state))
         {
             return tally.met();
         }

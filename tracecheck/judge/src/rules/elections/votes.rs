@@ -193,7 +193,7 @@ impl OneVote {
     ) -> Option<Failure> {
         let last_vote = self.state_votes.get_mut(server);
         let must_last = |vote: &StateVote| {
-            vote.since.inc == record.at.inc || !(cx.coverage.is_kit || cx.real_disks)
+            vote.since.inc == record.at.inc || !(cx.properties().has_test_harness || cx.real_disks)
         };
         let vote_in_term = last_vote.filter(|vote| vote.term == state.term && must_last(vote));
 

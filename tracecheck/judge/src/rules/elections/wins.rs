@@ -87,6 +87,7 @@ impl Rule for WinsWithQuorum {
         };
 
         let failure = too_few_votes(server, term, &voters, &shortfall)
+            .convention_if(cx.is_only_voter(server))
             .shown_by_all(notes)
             .shown_by_all(reply_without_vote(cx, server, term))
             .shown_by(record.at, "declares itself the winner");
@@ -251,20 +252,25 @@ struct OneLeader {
     step_down_timeouts: SortedMap<(Server, Term), Stamp>,
 }
 
-/// Checks that an AppendEntries was sent by the leader. The sender may step down in the same step.
+/// Checks an AppendEntries from a server that is not the leader, but may have just stepped down.
+/// `has_won` means that it was elected in that term.
 fn check_sender_is_leader(
     cx: &Context,
     server: Server,
-    to: Server,
-    term: Term,
     step_down_timeout: Option<Stamp>,
+    has_won: bool,
     record: &Record,
     tally: &mut Tally,
 ) {
+    let Event::AppendEntry { to, term, .. } = record.event else { return };
+
     // A state that the trace does not show counts in the sender's favour.
-    let is_leader = record.state.is_none_or(|state| state.role == Role::Leader);
     let was_leader = cx.state_before_step(server).is_none_or(|state| state.role == Role::Leader);
-    if !cx.is_judged(server) || is_leader || was_leader {
+    if !cx.is_judged(server) || was_leader {
+        return;
+    }
+    // The term still has only one leader. DS5 judges what it sends after it has stepped down.
+    if has_won && !cx.properties().follows_handouts {
         return;
     }
 
@@ -276,7 +282,7 @@ fn check_sender_is_leader(
             ),
             format!("{server} should have stopped its election timer when it became the leader."),
         );
-        let failure = failure.shown_by(timeout, "the leader's own timer");
+        let failure = failure.convention_if(has_won).shown_by(timeout, "the leader's own timer");
         return tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
     }
 
@@ -290,7 +296,7 @@ fn check_sender_is_leader(
              included."
         ),
     );
-    tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
+    tally.fail(failure.convention_if(has_won).shown_by(record.at, "sent by a non-leader"));
 }
 
 impl Rule for OneLeader {
@@ -299,17 +305,14 @@ impl Rule for OneLeader {
 
         let term = match record.event {
             Event::CoordElected { term, .. } => term,
-            Event::AppendEntry { to, term, .. } => {
-                let step_down_timeout = self.step_down_timeouts.get(&(server, term)).copied();
-                return check_sender_is_leader(
-                    cx,
-                    server,
-                    to,
-                    term,
-                    step_down_timeout,
-                    record,
-                    tally,
-                );
+            Event::AppendEntry { term, .. } => {
+                if record.state.is_some_and(|state| state.role != Role::Leader) {
+                    let timeout = self.step_down_timeouts.get(&(server, term)).copied();
+                    let has_won =
+                        self.elected.get(&term).is_some_and(|at| at.node == server.into());
+                    check_sender_is_leader(cx, server, timeout, has_won, record, tally);
+                }
+                return;
             }
             Event::CoordFail { .. } => {
                 // Note a leader that starts an election: it has forgotten to stop its timer.
@@ -340,6 +343,7 @@ impl Rule for OneLeader {
                 format!("{server} was elected twice in term {term}."),
                 format!("{server} should have started a new term for the second election."),
             )
+            .convention_if(cx.is_only_voter(server))
         } else {
             Failure::new(
                 format!("Term {term} has two leaders: {first} was elected first, then {server}."),

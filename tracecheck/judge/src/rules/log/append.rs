@@ -152,8 +152,18 @@ fn leader_entry(
         // Without the request, the write itself is the only evidence.
         Some((_, RequestLookup::Forgotten | RequestLookup::Unrecorded)) => written,
         None if cx.describe_missing_from(server).is_some() => LeaderEntry::Undecided,
-        None => LeaderEntry::NoRequest,
+        None => delayed_entry(cx, server, from).unwrap_or(LeaderEntry::NoRequest),
     }
+}
+
+/// Returns the entry from a request of an earlier step, which the server has not decided yet.
+fn delayed_entry(cx: &Context, server: Server, from: Index) -> Option<LeaderEntry> {
+    if cx.properties().answers_in_order {
+        return None;
+    }
+    cx.open_requests(server, cx.state(server)?.term).find_map(|request| {
+        Some(LeaderEntry::Entry { term: request.term_at(from)?, request: Some(request.at) })
+    })
 }
 
 /// Whether the log still conflicts with the last entry that the request covers. Outside the labs, a
@@ -163,7 +173,9 @@ fn has_earlier_conflict(cx: &Context, server: Server) -> bool {
         return false;
     };
     let own_term = cx.log(server).and_then(|log| log.term_at(request.last()));
-    !cx.coverage.is_kit && own_term.is_some() && own_term != request.term_at(request.last())
+    !cx.properties().follows_handouts
+        && own_term.is_some()
+        && own_term != request.term_at(request.last())
 }
 
 impl Rule for ReplacesOnConflict {

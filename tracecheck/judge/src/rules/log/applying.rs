@@ -3,6 +3,7 @@
 use crate::context::{Context, EntryLookup, NO_OP, PerServer};
 use crate::needs::Need::{Events, If, InPart};
 use crate::needs::{INSTALLS, LOGS, Occasion, STATES};
+use crate::properties::Properties;
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use std::collections::BTreeSet;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp};
@@ -178,11 +179,12 @@ impl Progress {
                 "{server} should have applied all entries up to its commit index, {committed}."
             ),
         );
-        let failure = failure.shown_by(at, format!("{server}'s commit index is {committed}"));
+        let failure =
+            failure.convention().shown_by(at, format!("{server}'s commit index is {committed}"));
         let failure =
             failure.shown_by(record.at, format!("entry {index} has not been applied yet"));
         // Only the labs set a deadline.
-        if !cx.coverage.is_kit && cx.describe_missing_from(server).is_none() {
+        if !cx.properties().follows_handouts && cx.describe_missing_from(server).is_none() {
             self.overdue = Some(failure);
             return;
         }
@@ -268,7 +270,11 @@ fn skipped_failure(
 ) -> Failure {
     let snapshot = cx.log(server).map_or(0, |log| log.snapshot_index());
     if snapshot > applied {
-        let advice = if cx.coverage.is_kit { "" } else { " If it did, record SnapshotInstalled." };
+        let advice = match cx.properties() {
+            Properties { marks_steps: true, .. } => " If it did, list the snapshot in `applied`.",
+            Properties { derives_events: true, .. } => "",
+            _ => " If it did, record SnapshotInstalled.",
+        };
         return Failure::new(
             format!(
                 "{server} applied entry {index}, but had not passed the snapshot up to {snapshot} \

@@ -6,7 +6,7 @@
 
 use crate::context::{Commit, Context, RequestLookup};
 use crate::needs::Need::{Events, If, InPart};
-use crate::needs::{CAUSES, Occasion, SCRIPTED_LOGS, STATES, STORED_LOGS, SYNCS, VOTERS};
+use crate::needs::{CAUSES, Occasion, REQUESTS, SCRIPTED_LOGS, STATES, STORED_LOGS, SYNCS, VOTERS};
 use crate::quorum::Shortfall;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{in_parentheses, pluralize};
@@ -168,7 +168,7 @@ own log.",
         Action::AppendConfirm,
         Action::ServerCommit,
     ]),
-    needs: &[Events(&[Action::CoordCommit]), CAUSES, InPart(&[STATES, SCRIPTED_LOGS])],
+    needs: &[Events(&[Action::CoordCommit]), CAUSES, InPart(&[STATES, SCRIPTED_LOGS, REQUESTS])],
     make: || Box::new(FollowerCommits),
 };
 
@@ -204,7 +204,7 @@ impl Rule for FollowerCommits {
                 return commit_record.judge_match(cx, record.state, tally);
             }
             // Another recorder need not record the messages, or their answers first.
-            if cx.commits.predates_trace(index) && !cx.coverage.is_kit {
+            if cx.commits.predates_trace(index) && !cx.properties().follows_handouts {
                 return;
             }
             // Fall back on the leader's messages if its commit cannot be in the trace. A scripted
@@ -263,14 +263,24 @@ impl FollowerCommit {
         let updates = cx.replica(server).map(|replica| replica.leader_updates);
         let matched =
             updates.filter(|updates| updates.term == term).map_or(0, |updates| updates.match_index);
-        // Another recorder may write the AppendConfirm of this step later.
-        let is_verified = index <= matched || !cx.coverage.is_kit;
-        if is_verified || state.is_none_or(|state| state.last_term == term) {
+        if index <= matched || state.is_none_or(|state| state.last_term == term) {
             return tally.met();
         }
+
         // Accept a commit in a step that handles no AppendEntries. It may come from a snapshot,
         // which also shows how far the logs match.
-        let Some((leader, _)) = cx.current_request(server) else { return tally.met() };
+        let Some((leader, request)) = cx.current_request(server) else { return tally.met() };
+        if !cx.properties().answers_in_order {
+            // The AppendConfirm may follow, in this step or after a sync.
+            let RequestLookup::Request(request) = request else { return };
+            let is_covered = index <= request.last() && !cx.coverage.shows_logs();
+            if is_covered || cx.has_verified(server, term, index) {
+                return tally.met();
+            }
+            if let Some(reason) = cx.describe_unpaired_request(server) {
+                return tally.unknown(|| reason);
+            }
+        }
 
         let failure = Failure::new(
             format!(
@@ -372,7 +382,7 @@ impl FollowerCommit {
         let updates = cx
             .replica(server)
             .map(|replica| replica.leader_updates)
-            .filter(|updates| updates.term == term && cx.coverage.is_kit);
+            .filter(|updates| updates.term == term && cx.properties().answers_in_order);
 
         match updates {
             Some(updates) => format!(

@@ -1,10 +1,11 @@
 //! A follower acknowledges only entries that it has (L2).
 
-use crate::context::{Context, EntryLookup, MAX_SENT_PER_LINK, RequestLookup};
+use crate::context::{Context, EntryLookup, MAX_SENT_PER_LINK, Request, RequestLookup};
 use crate::needs::Need::If;
 use crate::needs::{LOGS, Occasion, REQUESTS, STATES, SYNCS};
+use crate::pairing::{Answer, Delivery};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, Record, Server, Stamp};
+use tracecheck_schema::{Action, Event, Index, Kind, Record, Server, Stamp, Term};
 
 pub(crate) const L2: RuleInfo = RuleInfo {
     id: "L2",
@@ -21,7 +22,7 @@ prevLogTerm preserves. Outside the labs, a follower may also answer with an inde
 Common bugs: replying with the follower's last index instead of prevLogIndex + the number of entries; skipping
 the prevLogTerm check for heartbeats; acknowledging entries that were not appended.",
     example: include_str!("../examples/L2.jsonl"),
-    wants: Wants::Only(&[Action::AppendConfirm]),
+    wants: Wants::Only(&[Action::AppendConfirm, Action::Send]),
     needs: &[REQUESTS, STATES, LOGS, If(Occasion::RealDisks, &[SYNCS])],
     make: || Box::new(ValidConfirms),
 };
@@ -38,91 +39,220 @@ fn describe_storm(leader: Server, follower: Server, at: Stamp) -> String {
     )
 }
 
+/// A follower's statement to the leader `to` of `term` that their logs match up to `matched`.
+#[derive(Clone, Copy)]
+struct Acknowledgement<'a> {
+    server: Server,
+    to: Server,
+    term: Term,
+    matched: Index,
+    record: &'a Record,
+}
+
 impl Rule for ValidConfirms {
+    fn needs_ordinary_record(&self, cx: &Context, action: Action) -> bool {
+        // The kit's driver sends each reply to its request's sender, as it was decided.
+        action != Action::Send || !cx.properties().answers_in_order
+    }
+
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
-        let Event::AppendConfirm { to, match_index: matched, .. } = record.event else { return };
-        if matched == 0 {
+        match record.event {
+            Event::AppendConfirm { to, term, match_index: matched @ 1.. } => {
+                Acknowledgement { server, to, term, matched, record }.judge_decision(cx, tally);
+            }
+            Event::Send {
+                kind: Kind::AppendReply,
+                to,
+                term,
+                match_index: Some(matched @ 1..),
+                ..
+            } if !cx.properties().derives_events && cx.coverage.has(Action::AppendConfirm) => {
+                Acknowledgement { server, to, term, matched, record }.judge_reply(cx, tally);
+            }
+            Event::Send {
+                kind: Kind::InstallReply, to, term, match_index: Some(matched), ..
+            } => {
+                Acknowledgement { server, to, term, matched, record }.judge_install(cx, tally);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Acknowledgement<'_> {
+    fn failure(&self, problem: &str, expected: String) -> Failure {
+        let Acknowledgement { server, matched, .. } = self;
+        Failure::new(format!("{server} acknowledged entries up to {matched}, {problem}."), expected)
+    }
+
+    fn report(&self, cx: &Context, failure: Failure, tally: &mut Tally) {
+        let Acknowledgement { server, matched, record, .. } = *self;
+        tally.fail_unless_missing(
+            cx.describe_missing_from(server),
+            format_args!("a write by {server}"),
+            failure.shown_by(record.at, format!("acknowledges entries up to {matched}")),
+        );
+    }
+
+    /// Checks that the message claims no more than its AppendConfirm, which has been judged.
+    fn judge_reply(&self, cx: &Context, tally: &mut Tally) {
+        let Acknowledgement { server, to, term, matched, record } = *self;
+        let delivery = cx.answer.map(|answer| answer.delivery);
+        let is_confirmed = delivery.is_some_and(|delivery| {
+            let is_for_leader = delivery.from == to && delivery.term >= term;
+            is_for_leader && delivery.decision.is_some_and(|decision| decision.index >= matched)
+        });
+        if is_confirmed || cx.may_confirm_committed(record, matched) {
             return;
         }
+        // The AppendConfirm may follow in this step, or the follower may repeat what it knows.
+        if cx.has_verified(server, term, matched) {
+            return;
+        }
+        let failure = self.failure(
+            &format!("but had confirmed no request of {to} in term {term} that far"),
+            format!("{server} should have sent the index that it had verified against {to}'s log."),
+        );
+        self.report(cx, failure, tally);
+    }
 
-        // Find the request that the follower is answering.
-        let request = match cx.current_request(server) {
-            Some((from, RequestLookup::Request(request))) if from == to => request,
+    /// Checks that a snapshot is acknowledged only to the leader that sent it.
+    fn judge_install(&self, cx: &Context, tally: &mut Tally) {
+        let Acknowledgement { server, to, term, .. } = *self;
+        let Some(Answer { delivery, is_certain: true }) = cx.answer else { return };
+        // A server may acknowledge a stale request with its own term, which deposes the sender.
+        let is_stale = cx.server(server).is_some_and(|view| view.last_recv == Some(delivery.at));
+        if delivery.from != to || (delivery.term < term && !is_stale) {
+            let failure = self.other_leader_failure(&delivery);
+            self.report(cx, failure.shown_by(delivery.at, "the snapshot arrives"), tally);
+        }
+    }
+
+    /// Judges an AppendConfirm against the request that it answers.
+    fn judge_decision(&self, cx: &Context, tally: &mut Tally) {
+        let Acknowledgement { server, to, matched, record, .. } = *self;
+        let Some(Answer { delivery, is_certain }) = cx.answer else { return };
+        let request = match cx.contents(server, &delivery) {
+            RequestLookup::Request(request) => request,
             // A scripted server might not record what it sends.
             _ if !cx.is_judged(to) => return,
-            Some((leader, RequestLookup::Forgotten)) => {
-                return tally.unknown(|| describe_storm(leader, server, record.at));
+            RequestLookup::Forgotten => {
+                return tally.unknown(|| describe_storm(delivery.from, server, record.at));
             }
-            _ => {
+            RequestLookup::Unrecorded => {
                 return tally
                     .unknown(|| format!("the request that {} answers is missing", record.at));
             }
         };
 
         let last = request.last();
-        if matched > last && cx.may_confirm_committed(record, matched) {
-            return tally.met();
-        }
-        let leader_term = request.term_at(matched);
-        let own_entry = cx.log(server).map_or(EntryLookup::PastEnd, |log| log.at(matched));
-        let end = cx.log(server).map_or(0, |log| log.last());
-
-        // Leave the record to D1 if the server has the entries in memory, but its writes do not
-        // show them yet.
-        if cx.real_disks
-            && matched <= last
-            && let Some(state) = record.state
-            && state.last_index >= matched
-            && state.last_index != end
-        {
-            return;
-        }
-
-        // If the log in memory ends with the right entry, only the order of the write is wrong.
-        let is_late_write = cx.real_disks
-            && matched <= last
-            && record.state.is_some_and(|state| {
-                state.last_index == matched && Some(state.last_term) == leader_term
-            });
-
-        // Compare the acknowledged index with the request, and then with the follower's log.
-        let problem = match (leader_term, own_entry) {
-            _ if matched > last => {
-                format!("but the request that it answered ended at entry {last}")
+        let failure = if delivery.from != to || delivery.term != self.term {
+            Some(self.other_leader_failure(&delivery))
+        } else if matched > last && cx.may_confirm_committed(record, matched) {
+            None
+        } else if matched > last {
+            Some(self.beyond_request_failure(cx, last))
+        } else {
+            match self.check_log(cx, request, tally) {
+                Some(failure) => Some(failure),
+                None => return,
             }
-            (_, EntryLookup::PastEnd) => format!("but its own log ended at entry {end}"),
-            (Some(leader_term), EntryLookup::Entry(slot))
-                if slot.term != leader_term && is_late_write =>
-            {
-                format!(
-                    "but had not yet requested the write that replaces its entry of term {}",
-                    slot.term
-                )
-            }
-            (Some(leader_term), EntryLookup::Entry(slot)) if slot.term != leader_term => {
-                format!(
-                    "but its entry {matched} has term {}, while {to}'s has term {leader_term}",
-                    slot.term
-                )
-            }
-            (_, EntryLookup::Unknown) => {
-                return tally.unknown(|| {
-                    format!("the trace does not show what {server} has at index {matched}")
-                });
-            }
-            _ => return tally.met(),
         };
+        let Some(failure) = failure else { return tally.met() };
 
+        if !is_certain {
+            return tally.unknown(|| {
+                format!(
+                    "cannot tell which request {} answers. Record the request's stamp as its cause",
+                    record.at
+                )
+            });
+        }
         if matched > last
             && let Some(reason) = cx.describe_unpaired_request(server)
         {
             return tally.unknown(|| reason);
         }
+        let failure =
+            failure.shown_by(request.at, format!("the request, with entries up to {last}"));
+        self.report(cx, failure, tally);
+    }
 
-        let expected = if matched > last {
-            format!("{server} should have acknowledged entries only up to {last}.")
-        } else if is_late_write {
+    /// Describes an acknowledgement to one leader for the entries of another.
+    fn other_leader_failure(&self, delivery: &Delivery) -> Failure {
+        let Acknowledgement { server, to, term, .. } = *self;
+        self.failure(
+            &format!(
+                "to {to} in term {term}, but the request came from {} in term {}",
+                delivery.from, delivery.term
+            ),
+            format!("{server} should have answered only the leader that sent the entries."),
+        )
+    }
+
+    /// Describes an acknowledgement of more than the request, which ended at entry `last`.
+    fn beyond_request_failure(&self, cx: &Context, last: Index) -> Failure {
+        let Acknowledgement { server, term, matched, .. } = *self;
+        let failure = self.failure(
+            &format!("but the request that it answered ended at entry {last}"),
+            format!("{server} should have acknowledged entries only up to {last}."),
+        );
+        failure.convention_if(cx.has_verified(server, term, matched))
+    }
+
+    /// Compares the follower's log with the request. Reports to the tally unless they differ.
+    fn check_log(&self, cx: &Context, request: &Request, tally: &mut Tally) -> Option<Failure> {
+        let Acknowledgement { server, to, term, matched, record } = *self;
+        let log = cx.log(server)?;
+        let end = log.last();
+
+        // Leave the record to D1 if the server has the entries in memory, but its writes do not
+        // show them yet.
+        let state = record.state.filter(|_| cx.real_disks);
+        if state.is_some_and(|state| state.last_index >= matched && state.last_index != end) {
+            return None;
+        }
+
+        // If the log in memory ends with the right entry, only the order of the write is wrong.
+        let leader_term = request.term_at(matched);
+        let is_late_write = state.is_some_and(|state| {
+            state.last_index == matched && Some(state.last_term) == leader_term
+        });
+
+        let problem = match (leader_term, log.at(matched)) {
+            (_, EntryLookup::PastEnd) => format!("but its own log ended at entry {end}"),
+            (Some(leader_term), EntryLookup::Entry(slot)) if slot.term != leader_term => {
+                let own = slot.term;
+                if is_late_write {
+                    format!(
+                        "but had not yet requested the write that replaces its entry of term {own}"
+                    )
+                } else {
+                    format!(
+                        "but its entry {matched} has term {own}, while {to}'s has term {leader_term}"
+                    )
+                }
+            }
+            (None, EntryLookup::Entry(_))
+                if !cx.has_verified(server, term, matched)
+                    && !cx.may_confirm_committed(record, matched) =>
+            {
+                format!("but its log did not match {to}'s at prevLogIndex {}", request.prev_index)
+            }
+            (_, EntryLookup::Unknown) => {
+                tally.unknown(|| {
+                    format!("the trace does not show what {server} has at index {matched}")
+                });
+                return None;
+            }
+            _ => {
+                tally.met();
+                return None;
+            }
+        };
+
+        let expected = if is_late_write {
             format!(
                 "{server} should have put the write before the reply, because a reply waits only \
                  for earlier writes."
@@ -130,17 +260,6 @@ impl Rule for ValidConfirms {
         } else {
             format!("{server} should have acknowledged only entries that match {to}'s log.")
         };
-
-        let failure = Failure::new(
-            format!("{server} acknowledged entries up to {matched}, {problem}."),
-            expected,
-        )
-        .shown_by(request.at, format!("the request, with entries up to {last}"))
-        .shown_by(record.at, format!("acknowledges entries up to {matched}"));
-        tally.fail_unless_missing(
-            cx.describe_missing_from(server),
-            format_args!("a write by {server}"),
-            failure,
-        );
+        Some(self.failure(&problem, expected))
     }
 }

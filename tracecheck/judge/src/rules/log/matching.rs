@@ -159,9 +159,14 @@ fn find_entries(log: &Log, entries: &[EntryId], near: Index) -> Option<Index> {
 
 /// Reports a leader's message that has entries at the wrong indexes or the wrong prevLogTerm.
 fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
-    let Event::AppendEntry { to, prev_index, prev_term, ref entries, .. } = record.event else {
+    let Event::AppendEntry { to, term, prev_index, prev_term, ref entries, .. } = record.event
+    else {
         return None;
     };
+    // A later leader may have changed the log since the message was created. DS5 judges it then.
+    if record.state.is_some_and(|state| state.term > term) && !cx.properties().follows_handouts {
+        return None;
+    }
     let log = cx.log(server).filter(|log| prev_index >= log.base())?;
 
     // If the entries do not follow prevLogIndex in the leader's log, look for them elsewhere in it.
@@ -202,7 +207,7 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
 /// have such a hole, but one in a map or a database can.
 fn check_no_hole(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
     let Event::LogWrite { from, .. } = record.event else { return None };
-    if cx.coverage.is_kit
+    if cx.properties().has_contiguous_log
         || !cx.coverage.shows_logs()
         || !cx.step(server).handles(Kind::AppendRequest)
     {
