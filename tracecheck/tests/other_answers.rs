@@ -3,10 +3,10 @@
 use crate::answers::{ask, assert_says};
 use crate::command::Cli;
 use crate::reduced_answers::page_data;
-use crate::script::{Script, done, op, put, s};
+use crate::script::{Script, done, get, op, put, s, value};
 use serde_json::{Value, json};
 use tracecheck::describe_faults;
-use tracecheck::schema::{Action, Event, GroupId, Kind, Node, Role};
+use tracecheck::schema::{Action, Event, GroupId, Kind, KvCall, KvOutcome, Node, Role};
 
 /// Returns the run as another recorder writes it, with a time for each record.
 fn of_other_recorder(script: &Script) -> Script {
@@ -233,5 +233,59 @@ fn times_in_other_units_are_not_shown_as_nanoseconds() {
             format!("{{:process 0 :type :{kind} :f :write :value 1 :time {time}}}\n")
         });
         assert_eq!(page(&lines.concat(), &[])["lines"], true);
+    }
+}
+
+/// Returns a run whose client wrote no trace. In each step, a server receives c1/1 or responds.
+fn retried(call: &KvCall, steps: &[(u8, Option<KvOutcome>)]) -> Script {
+    let mut script = Script::with_leader();
+    for (server, outcome) in steps {
+        match outcome {
+            None => script.received(*server, op(1, 1), call),
+            Some(outcome) => script.result(*server, op(1, 1), call, outcome.clone()),
+        };
+    }
+    script
+}
+
+#[test]
+fn a_retried_operation_has_one_result() {
+    let [ok, failed, unknown] = [done(), KvOutcome::Failed {}, KvOutcome::Unknown {}].map(Some);
+    for (steps, count, conclusion) in [
+        (vec![(1, &None), (2, &None), (2, &ok)], "1 succeeded", "s2 responded"),
+        (vec![(1, &None), (1, &failed), (2, &None), (3, &None), (3, &ok)], "1 succeeded", "s3 res"),
+        (vec![(1, &None), (2, &None), (1, &ok), (2, &failed)], "1 succeeded", "s1 responded"),
+        (vec![(1, &None), (2, &None), (2, &ok), (1, &unknown)], "1 succeeded", "s2 responded"),
+        (vec![(1, &None), (1, &failed), (2, &None), (2, &failed)], "1 failed", "s2 responded"),
+        // One refusal does not show that the other attempt had no effect.
+        (vec![(1, &None), (1, &unknown), (2, &None), (2, &failed)], "1 with an unk", "s1 res"),
+        (vec![(1, &None), (1, &failed), (2, &None)], "1 without a result", "no recorded result"),
+        (vec![(1, &None), (2, &None), (2, &failed)], "1 without a result", "no recorded result"),
+    ] {
+        let steps: Vec<_> = steps.into_iter().map(|(server, it)| (server, it.clone())).collect();
+        let script = retried(&put("x", "a"), &steps);
+        assert_says(&ask(&script, "summary", &[]), &[&format!("1 operation: {count}")]);
+        assert_says(&ask(&script, "operation", &["c1/1"]), &[conclusion]);
+    }
+}
+
+#[test]
+fn a_retried_get_has_the_value_of_its_latest_attempt() {
+    let steps = [(1, None), (2, None), (2, Some(value("new"))), (1, Some(value("old")))];
+    let script = retried(&get("x"), &steps);
+    assert_says(&ask(&script, "summary", &[]), &["c1/1 → \"new\""]);
+    assert_says(&page(&script.text(), &[]).to_string(), &[r#"c1/1 → \"new\""#]);
+}
+
+#[test]
+fn a_response_that_may_not_have_reached_the_client_is_not_its_result() {
+    let call = put("x", "a");
+    let mut forwarded = Script::with_leader();
+    forwarded.received(2, op(1, 1), &call).forward(2, 1, op(1, 1), &call);
+    let mut traced = Script::with_leader();
+    traced.arrives(op(1, 1), &call, 2).request(op(1, 1), 1).received(1, op(1, 1), &call);
+    for mut script in [forwarded, traced] {
+        script.result(1, op(1, 1), &call, done());
+        assert_says(&ask(&script, "summary", &[]), &["1 operation: 1 without a result"]);
     }
 }

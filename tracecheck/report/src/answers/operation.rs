@@ -3,10 +3,10 @@
 use super::answer::{Answer, Line};
 use super::inquiry::Inquiry;
 use indexmap::IndexMap;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_judge::wording::{ellipsize, escape_control, join_and, pluralize, role_name};
 use tracecheck_schema::{
-    Action, EntryId, Event, GroupId, Index, KvKind, KvOutcome, Node, Op, Role, Term,
+    Action, EntryId, Event, GroupId, Index, KvKind, KvOutcome, Node, Op, Record, Role, Term,
 };
 
 /// The maximum length of a call or an outcome, in characters.
@@ -226,24 +226,47 @@ impl Inquiry<'_> {
         positions[0]
     }
 
-    /// Returns the result that the client recorded, or else the last one on the node where the
-    /// operation starts. Without a trace of the client, that is the server that it reached first.
+    /// Returns the result that the client recorded. Without a trace of the client, it is the most
+    /// conclusive response of the servers that the client tried.
     pub(super) fn completion(&self, op: Op) -> Option<Completion<'_>> {
-        let origin = self.records[self.start_of(op)].at.node;
-        let mut completion = None;
-        for &position in &self.operations[&op] {
-            let record = &self.records[position];
-            match &record.event {
+        let positions = &self.operations[&op];
+        let is_client_traced =
+            positions.iter().any(|it| matches!(self.records[*it].at.node, Node::Client(_)));
+
+        // Note the latest request on each server. Any other server responds to a forwarder.
+        let start = self.start_of(op);
+        let mut requests = BTreeMap::from([(self.records[start].at.node, start)]);
+        let mut unanswered = BTreeSet::new();
+        let mut responses = Vec::new();
+        for &position in positions {
+            let Record { at, event, .. } = &self.records[position];
+            match event {
                 Event::Return { outcome, .. } => return Some(Completion { position, outcome }),
-                Event::PutResult { outcome, .. } | Event::GetResult { outcome, .. }
-                    if record.at.node == origin =>
+                Event::PutRecvd { .. }
+                | Event::GetRecvd { .. }
+                | Event::KvRecv { kind: KvKind::Request, .. }
+                    if !is_client_traced =>
                 {
-                    completion = Some(Completion { position, outcome });
+                    requests.insert(at.node, position);
+                    unanswered.insert((at.node, at.inc));
+                }
+                Event::PutResult { outcome, .. } | Event::GetResult { outcome, .. } => {
+                    if let Some(&request) = requests.get(&at.node) {
+                        unanswered.remove(&(at.node, at.inc));
+                        responses.push((request, Completion { position, outcome }));
+                    }
                 }
                 _ => {}
             }
         }
-        completion
+
+        // One success is enough, but the operation has failed only if every attempt has. Among
+        // equally conclusive responses, the one to the latest request counts.
+        let has_failed = |it: &Completion<'_>| matches!(it.outcome, KvOutcome::Failed {});
+        let (_, completion) = responses
+            .into_iter()
+            .max_by_key(|(request, it)| (it.outcome.is_ok(), !has_failed(it), *request))?;
+        (!has_failed(&completion) || unanswered.is_empty()).then_some(completion)
     }
 
     /// Says whether the operation has returned, after how long, and with which outcome.

@@ -213,7 +213,7 @@ impl Inquiry<'_> {
     }
 
     /// Returns a bar for each operation, in the row of its client. If the client wrote no trace,
-    /// the bar is in the row of the server that the request reached.
+    /// the bar is in the row of the server that the request reached first.
     #[doc(hidden)]
     pub fn operation_bars(&self) -> Vec<Bar> {
         let mut bars = Vec::new();
