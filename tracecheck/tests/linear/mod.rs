@@ -6,5 +6,6 @@ mod edn;
 mod explanations;
 mod formats;
 mod maker;
+mod nil;
 mod reference;
 mod third_party;

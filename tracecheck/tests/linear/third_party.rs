@@ -380,3 +380,43 @@ fn a_failed_write_to_another_key_explains_nothing() {
     let (_, report) = judge(text, &[]);
     assert!(report["notes"].to_string().contains("use --initial"), "{report}");
 }
+
+/// Writes operations of one process, such as `write "", read nil`, in each format.
+fn in_every_format(operations: &str) -> [String; 4] {
+    let [mut edn, mut json, mut text, mut log] = [const { String::new() }; 4];
+    for operation in operations.split(", ") {
+        let (f, value) = operation.split_once(' ').expect("a function and a value");
+        for kind in ["invoke", "ok"] {
+            let json_value = value.replace("nil", "null").replace(' ', ",");
+            edn += &format!("{{:process 0 :type :{kind} :f :{f} :value {value}}}\n");
+            json += &format!(r#"{{"process":0,"type":"{kind}","f":"{f}","value":{json_value}}}"#);
+            text += &format!("0\t:{kind}\t:{f}\t{value}\n");
+            log += &format!("INFO  jepsen.util - 0\t:{kind}\t:{f}\t{value}\n");
+        }
+    }
+    [edn, json, text, log]
+}
+
+#[test]
+fn a_written_empty_string_is_not_nil() {
+    for (operations, code, message) in [
+        (r#"write "", read nil"#, 1, r#"found no value, even though c0's put of "" had returned"#),
+        (r#"write "", cas [nil 1]"#, 1, "c0's cas on register found nil, even though"),
+        (r#"cas [nil ""], read nil"#, 1, r#"even though c0's cas from nil to "" had returned"#),
+        (r#"cas ["" ""], read nil"#, 1, "found no value"),
+        (r#"append "", read nil"#, 1, r#"even though c0's append of "" had returned"#),
+        (r#"delete nil, write "", read nil"#, 1, r#"even though c0's put of "" had returned"#),
+        (r#"write [1 ""], read [2 nil], read [1 nil]"#, 1, "get of 1 found no value"),
+        (r#"write [1 ""], read [2 nil], read [2 ""], read [1 ""]"#, 0, "on 2 keys"),
+        (r#"read "", read nil, read "", write "", read """#, 0, ""),
+        (r#"read nil, cas ["" 1], write "", cas ["" 2]"#, 0, ""),
+        (r#"write "", delete nil, read "", read nil"#, 0, ""),
+        (r#"write "", write nil, read "", append nil, read nil"#, 0, ""),
+        (r#"write "", cas ["" nil], read nil"#, 0, ""),
+        (r#"read nil, append "a", read "a", write "", append "b", read "b""#, 0, ""),
+    ] {
+        for history in in_every_format(operations) {
+            assert_verdicts(&[(&history, code, message)]);
+        }
+    }
+}

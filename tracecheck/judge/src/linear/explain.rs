@@ -6,7 +6,7 @@
 //! *forgotten*. In a long history it also drops everything before a *cutoff*. The *closest order*
 //! is a valid order of that set without, ideally, one operation, which is then the one to blame.
 
-use super::history::{History, Operation};
+use super::history::{History, NIL, Operation};
 use super::possible_values;
 use super::search::{Outcome, Strategy, search};
 use super::sentence::{Case, summarize};
@@ -87,9 +87,16 @@ pub(super) fn explain(
     let order = positions_in(&shown, &closest.order);
     let left_out = positions_in(&shown, &closest.left_out);
 
-    // If only one operation does not fit, find the results with which it would.
+    // If only one operation does not fit, find the results with which it would. Only the search
+    // can tell nil from `""`.
+    let has_nil = on_key
+        .iter()
+        .map(|index| &history.operations[*index as usize])
+        .any(|it| it.observed == NIL || it.written == NIL);
     let could_find = match left_out[..] {
-        [target] if hidden.is_empty() => observable_values(history, &shrinker, &operations, target),
+        [target] if hidden.is_empty() && !has_nil => {
+            observable_values(history, &shrinker, &operations, target)
+        }
         [target] => searched_values(history, &mut shrinker, &conflict, &operations[target]),
         _ => Vec::new(),
     };

@@ -107,6 +107,17 @@ pub(crate) const NEVER_RETURNED: u64 = u64::MAX;
 /// The ID of the empty value.
 pub(crate) const EMPTY: u32 = 0;
 
+/// The ID of [`NIL_VALUE`].
+pub(crate) const NIL: u32 = 1;
+
+/// The `nil` of a third-party history. Only a missing key reads as this; it may also read as `""`.
+///
+/// - Choice: a reserved string.
+/// - Reason: it passes unchanged through operations, events and the viewer.
+/// - Rejected: an optional value, because the released calls and outcomes cannot change.
+#[doc(hidden)]
+pub const NIL_VALUE: &str = "⟨nil⟩";
+
 /// The operations of a run.
 #[derive(Clone, Debug)]
 pub struct History {
@@ -145,6 +156,7 @@ impl Default for History {
     fn default() -> Self {
         let mut values = Interner::default();
         assert_eq!(values.intern(""), EMPTY);
+        assert_eq!(values.intern(NIL_VALUE), NIL);
         History {
             operations: Vec::new(),
             keys: Interner::default(),
@@ -254,6 +266,26 @@ impl History {
     #[doc(hidden)]
     pub fn mark_simultaneous(&mut self) {
         self.now -= 1;
+    }
+
+    /// Replaces [`NIL_VALUE`] with `""` on every key to which no operation writes `""`. The two are
+    /// equivalent there, and the check is faster without the distinction.
+    #[doc(hidden)]
+    pub fn simplify_nil(&mut self) {
+        let mut has_empty_write = vec![false; self.key_count()];
+        for operation in &self.operations {
+            if !matches!(operation.kind, Kind::Get | Kind::Delete) && operation.written == EMPTY {
+                has_empty_write[operation.key as usize] = true;
+            }
+        }
+
+        for operation in &mut self.operations {
+            for value in [&mut operation.observed, &mut operation.written] {
+                if *value == NIL && !has_empty_write[operation.key as usize] {
+                    *value = EMPTY;
+                }
+            }
+        }
     }
 
     /// Adds a trace event. Events other than `Invoke` and `Return` are ignored.

@@ -3,7 +3,7 @@
 //! Linearizability is checked for each key separately. The *zone algorithm* is the fast check,
 //! which handles only gets and puts of unique values, so each operation is classified for it here.
 
-use super::history::{EMPTY, History, InternedOperation, Kind, OutcomeKind};
+use super::history::{EMPTY, History, InternedOperation, Kind, NIL, OutcomeKind};
 
 /// The parts of an operation that the zone algorithm needs.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +33,7 @@ impl KeyOperation {
             (_, OutcomeKind::Failed) | (Kind::Get, OutcomeKind::Unknown) => {
                 (Action::Nothing, EMPTY)
             }
+            _ if operation.observed == NIL || operation.written == NIL => (Action::Other, EMPTY),
             (Kind::Get, _) => (Action::Get, operation.observed),
             // The zone algorithm needs a single writer per value, and the initial value counts as
             // already written.

@@ -30,7 +30,7 @@ mod values;
 mod zones;
 
 pub use explain::Explanation;
-pub use history::{History, HistoryError, Operation};
+pub use history::{History, HistoryError, NIL_VALUE, Operation};
 pub use orders::orders;
 
 use crate::wording::escape_control;

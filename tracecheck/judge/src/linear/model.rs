@@ -6,7 +6,7 @@
 //! Each remaining operation becomes a `Step`: its values are replaced by *symbols*, which are
 //! equal for values that no operation can tell apart, and its times by their ranks.
 
-use super::history::{EMPTY, History, InternedOperation, Kind, NEVER_RETURNED, OutcomeKind};
+use super::history::{EMPTY, History, InternedOperation, Kind, NEVER_RETURNED, NIL, OutcomeKind};
 use super::step::{Effect, NEVER, Step, UNOBSERVABLE};
 use super::values::Values;
 
@@ -59,6 +59,10 @@ impl<'a> Problem<'a> {
             }
         }
 
+        let missing = resolve_missing(&mut operations);
+        let initial_value =
+            initial_value.map(|value| if matches!(value, EMPTY | NIL) { missing } else { value });
+
         // Assign symbols to the values that they observe or write.
         let has_appends = operations.iter().any(|(_, operation)| operation.kind == Kind::Append);
         let has_failed_cas = operations
@@ -106,12 +110,26 @@ impl<'a> Problem<'a> {
     }
 }
 
+/// Returns the value of a missing key, and makes deletes and writes of nil write it. It differs
+/// from `""` only if an operation observes nil.
+fn resolve_missing(operations: &mut Vec<(u32, InternedOperation)>) -> u32 {
+    let has_nil = operations.iter().any(|(_, operation)| operation.observed == NIL);
+    let missing = if has_nil { NIL } else { EMPTY };
+    operations.retain_mut(|(_, operation)| {
+        if operation.kind == Kind::Delete || operation.written == NIL {
+            operation.written = missing;
+        }
+        is_relevant(operation) && (operation.kind != Kind::Append || operation.written != missing)
+    });
+    missing
+}
+
 /// Whether an operation could have had an effect, or has a result that depends on the key's value.
 fn is_relevant(operation: &InternedOperation) -> bool {
     match (operation.kind, operation.outcome_kind) {
         (_, OutcomeKind::Failed) | (Kind::Get, OutcomeKind::Unknown) => false,
         (Kind::Cas, OutcomeKind::Unknown) => operation.observed != operation.written,
-        (Kind::Append, _) => operation.written != EMPTY,
+        (Kind::Append, _) => operation.written != NIL,
         _ => true,
     }
 }
@@ -124,7 +142,11 @@ fn effect(operation: &InternedOperation, values: &Values<'_>) -> Effect {
         (Kind::Put | Kind::Delete, _) => Effect::Write(written_symbol()),
         (Kind::Append, _) => Effect::Append(operation.written),
         (Kind::Cas, OutcomeKind::NotSwapped) => Effect::ReadOther(observed_symbol()),
-        (Kind::Cas, _) if operation.observed == operation.written => {
+        // A cas from "" to "" creates a missing key.
+        (Kind::Cas, _)
+            if operation.observed == operation.written
+                && !values.matches_nil(observed_symbol()) =>
+        {
             Effect::Read(observed_symbol())
         }
         (Kind::Cas, _) => Effect::Swap { from: observed_symbol(), to: written_symbol() },

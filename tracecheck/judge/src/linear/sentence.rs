@@ -3,7 +3,7 @@
 //! Each function from [`impossible_result`] to [`double_swap`] recognizes one kind of
 //! contradiction, and the first match is used.
 
-use super::history::Operation;
+use super::history::{NIL_VALUE, Operation};
 use crate::wording::{join_or, pluralize};
 use tracecheck_schema::{KvCall, KvOutcome};
 
@@ -33,6 +33,9 @@ const MAX_LISTED_VALUES: usize = 4;
 
 /// Quotes a value, eliding the middle if it is long.
 pub(super) fn quote(value: &str) -> String {
+    if value == NIL_VALUE {
+        return "nil".to_owned();
+    }
     let chars: Vec<char> = value.chars().collect();
     if chars.len() <= MAX_VALUE_CHARS {
         return format!("{value:?}");
@@ -127,7 +130,7 @@ fn describe_result(case: &Case<'_>, operation: &Operation) -> String {
     let client = operation.client;
 
     match (&operation.call, &operation.outcome) {
-        (KvCall::Get { .. }, KvOutcome::Value { value }) if value.is_empty() => {
+        (KvCall::Get { .. }, KvOutcome::Value { value }) if may_be_missing(value) => {
             format!("c{client}'s get of {key} found no value")
         }
         (KvCall::Get { .. }, KvOutcome::Value { value }) => {
@@ -164,6 +167,20 @@ fn written_value(operation: &Operation) -> Option<&str> {
     }
 }
 
+/// Whether a missing key can read as this value.
+fn may_be_missing(value: &str) -> bool {
+    value.is_empty() || value == NIL_VALUE
+}
+
+/// Whether the key can read as `value` after this write.
+fn produces(operation: &Operation, value: &str) -> bool {
+    let written = written_value(operation);
+    if matches!(operation.call, KvCall::Delete { .. }) || written == Some(NIL_VALUE) {
+        return may_be_missing(value);
+    }
+    written == Some(value)
+}
+
 fn precedes(first: &Operation, second: &Operation) -> bool {
     first.returned.is_some_and(|returned| returned < second.invoked)
 }
@@ -175,7 +192,7 @@ fn impossible_result(case: &Case<'_>, operation: &Operation) -> Option<String> {
         return None;
     }
     let claim = describe_result(case, operation);
-    Some(match case.all().find(|other| written_value(other) == Some(value)) {
+    Some(match case.all().find(|other| produces(other, value)) {
         Some(writer) if precedes(operation, writer) => {
             format!("{claim} before {} was invoked.", operation_name(writer))
         }
@@ -195,6 +212,9 @@ fn diverging_appends(case: &Case<'_>) -> Option<String> {
     };
     let earlier_value = observed_value(earlier)?;
     let later_value = observed_value(later)?;
+    if earlier_value == NIL_VALUE || later_value == NIL_VALUE {
+        return None;
+    }
 
     // The values diverge.
     let is_prefix = earlier_value.starts_with(later_value);
@@ -236,19 +256,19 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
 
     let claim = describe_result(case, operation);
     let overwritten = format!("{} had been overwritten", quote(value));
-    let writers: Vec<&Operation> =
-        case.all().filter(|other| written_value(other) == Some(value)).collect();
+    let writers: Vec<&Operation> = case.all().filter(|other| produces(other, value)).collect();
     let follows_writers = |other: &Operation| writers.iter().all(|writer| precedes(writer, other));
 
     // Look for a write of another value, after all writes of this one and before the operation.
     let overwriter = case.needed().find(|other| {
-        written_value(other).is_some_and(|written| written != value)
+        written_value(other).is_some()
+            && !produces(other, value)
             && precedes(other, operation)
             && follows_writers(other)
     });
     if let Some(overwriter) = overwriter {
         let consequence =
-            if value.is_empty() { String::new() } else { format!(", so {overwritten}") };
+            if may_be_missing(value) { String::new() } else { format!(", so {overwritten}") };
         return Some(format!(
             "{claim}, even though {} had returned before it was invoked{consequence}.",
             operation_name(overwriter)
@@ -289,7 +309,7 @@ fn lost_append(case: &Case<'_>, operation: &Operation) -> Option<String> {
     for append in case.needed() {
         if let KvCall::Append { value: text, .. } = &append.call
             && precedes(append, operation)
-            && !value.contains(text.as_str())
+            && (value == NIL_VALUE || !value.contains(text.as_str()))
         {
             return Some(format!(
                 "{}, even though {} had returned before it was invoked: {} is missing.",
@@ -321,8 +341,8 @@ fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let [first, second] = swaps[..] else { return None };
 
     // Count how often the key could have had the value. With appends, that is unknown.
-    let mut times_held = case.all().filter(|other| written_value(other) == Some(value)).count();
-    if value == case.initial {
+    let mut times_held = case.all().filter(|other| produces(other, value)).count();
+    if value == case.initial || (value == NIL_VALUE && case.initial.is_empty()) {
         times_held += 1;
     }
     let has_appends = case.all().any(|other| matches!(other.call, KvCall::Append { .. }));

@@ -19,7 +19,8 @@ pub(crate) enum Effect {
     ReadOther(Symbol),
     /// Sets this value, regardless of the previous one.
     Write(Symbol),
-    /// Observes the value `from` and replaces it with `to`, which is different.
+    /// Observes the value `from` and replaces it with `to`, which is different unless `from`
+    /// also matches nil.
     Swap { from: Symbol, to: Symbol },
     /// Appends the string with this number in the history.
     Append(u32),

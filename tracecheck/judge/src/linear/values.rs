@@ -6,7 +6,7 @@
 //! prefix is represented by its length and the range of observed values, in sorted order, that
 //! start with it, so strings are never concatenated.
 
-use super::history::History;
+use super::history::{History, NIL};
 use super::step::{Effect, NEVER, Step, Symbol, UNOBSERVABLE};
 use raftlab_types::sorted::sort_indexes;
 use rustc_hash::FxHashMap;
@@ -33,6 +33,8 @@ pub(crate) struct Values<'a> {
     /// The initial value; `None` for a value that no operation observes.
     initial_value: Option<u32>,
     has_appends: bool,
+    /// The symbol of a missing key, if an operation observes nil.
+    nil: Option<Symbol>,
     /// The numbers of the observed values in the history, sorted by their text. Position `p` has
     /// the symbol `p + 1`.
     observed: Vec<u32>,
@@ -87,6 +89,7 @@ impl<'a> Values<'a> {
             history,
             initial_value,
             has_appends,
+            nil: None,
             until: vec![0; observed.len()],
             observed,
             positions,
@@ -105,8 +108,19 @@ impl<'a> Values<'a> {
                 if has_appends { values.starting_with(text) } else { position..position + 1 };
             values.prefix_symbol(range, text.len());
         }
+        values.nil = values.positions.get(&NIL).map(|position| position + 1);
 
         values
+    }
+
+    /// Whether an operation that observes `expected` is possible if the key's value is `state`.
+    pub(crate) fn matches(&self, expected: Symbol, state: Symbol) -> bool {
+        expected == state || (Some(state) == self.nil && self.matches_nil(expected))
+    }
+
+    /// Whether a missing key is distinct from this value but may read as it, which holds for `""`.
+    pub(crate) fn matches_nil(&self, symbol: Symbol) -> bool {
+        self.nil.is_some() && symbol != UNOBSERVABLE && self.prefixes[symbol as usize].length == 0
     }
 
     /// Returns the number of observed values.
@@ -180,8 +194,11 @@ impl<'a> Values<'a> {
             return *cached;
         }
         let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
+        // Appending to a missing key is like appending to `""`, which is a prefix of every value.
+        let (positions, length) =
+            if Some(symbol) == self.nil { (0..self.len(), 0) } else { (from..to, length) };
         let text = self.history.value(number);
-        let range = self.continuing_with(from..to, length, text);
+        let range = self.continuing_with(positions, length, text);
         let result = self.prefix_symbol(range, length + text.len());
         self.appended.insert((symbol, number), result);
         result
@@ -213,6 +230,10 @@ impl<'a> Values<'a> {
         for symbol in 1..self.prefixes.len() {
             let Prefix { from, to, .. } = self.prefixes[symbol];
             self.prefixes[symbol].until = self.last_observation(from, to);
+        }
+        // A missing key still matters after the last read of nil, because it may read as `""`.
+        if let Some(nil) = self.nil {
+            self.prefixes[nil as usize].until = NEVER;
         }
     }
 

@@ -7,7 +7,7 @@ use super::time::Time;
 use super::{
     Annotations, EventSink, Fault, Format, LoadError, Loaded, OperationTimes, describe_cut,
 };
-use crate::linear::History;
+use crate::linear::{History, NIL_VALUE};
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_judge::wording::{ellipsize, escape_control, pluralize};
 use tracecheck_schema::{KvCall, KvOutcome};
@@ -215,7 +215,8 @@ pub(super) fn read(
     }
 
     let notes = processes.notes(&properties);
-    let Processes { history, names, times, .. } = processes;
+    let Processes { mut history, names, times, .. } = processes;
+    history.simplify_nil();
     let cut = cut_line.map(describe_cut);
     let loaded = Loaded { names, is_sorted, cut, ..Loaded::new(history, format) };
     Ok((loaded, Annotations { notes, doubt: properties.doubt(), times, faults }))
@@ -407,7 +408,7 @@ impl Processes {
                 )));
             }
             Type::Ok if is_read(&function) => match value {
-                Some(value) => KvOutcome::Value { value: value.text() },
+                Some(value) => KvOutcome::Value { value: value_text(&value) },
                 None => return Err(fail(format!("is a completed {function} without a :value"))),
             },
             Type::Ok if function == "cas" => KvOutcome::Swapped { swapped: true },
@@ -479,20 +480,25 @@ impl Processes {
     }
 }
 
+/// Returns a value that is read or written, as the checker expects it.
+fn value_text(value: &Edn) -> String {
+    if *value == Edn::Nil { NIL_VALUE.to_owned() } else { value.text() }
+}
+
 fn parse_call(
     line: u64,
     function: &str,
     key: String,
     value: Option<Edn>,
 ) -> Result<KvCall, LoadError> {
-    let text_of = |value: Option<Edn>| value.as_ref().map(Edn::text).unwrap_or_default();
+    let text_of = |value: Option<Edn>| value_text(&value.unwrap_or(Edn::Nil));
     Ok(match (function, value) {
         ("get" | "read", _) => KvCall::Get { key },
         ("put" | "write", value) => KvCall::Put { key, value: text_of(value) },
         ("append", value) => KvCall::Append { key, value: text_of(value) },
         ("delete", _) => KvCall::Delete { key },
         ("cas", Some(Edn::List(pair))) if pair.len() == 2 => {
-            KvCall::Cas { key, from: pair[0].text(), to: pair[1].text() }
+            KvCall::Cas { key, from: value_text(&pair[0]), to: value_text(&pair[1]) }
         }
         ("cas", _) => {
             return Err(LoadError::new(

@@ -118,7 +118,7 @@ pub(super) fn advance<const W: usize>(
             }
             let effect = timeline.step(*step).effect;
             let is_immediate = match effect {
-                Effect::Read(symbol) => symbol == at.state,
+                Effect::Read(symbol) => timeline.problem.values.matches(symbol, at.state),
                 Effect::ReadOther(symbol) => symbol != at.state,
                 Effect::Write(_) | Effect::Append(_) => {
                     is_unconstrained && is_unobservable(timeline, effect, time)
@@ -201,13 +201,14 @@ pub(super) fn apply<const W: usize>(
 
 /// Returns the value after a step, or `None` if the step contradicts the current value.
 fn value_after(timeline: &mut Timeline<'_>, state: Symbol, effect: Effect) -> Option<Symbol> {
+    let values = &mut timeline.problem.values;
     match effect {
-        Effect::Read(symbol) if symbol == state => Some(state),
+        Effect::Read(symbol) if values.matches(symbol, state) => Some(state),
         Effect::ReadOther(symbol) if symbol != state => Some(state),
-        Effect::Swap { from, to } if from == state => Some(to),
+        Effect::Swap { from, to } if values.matches(from, state) => Some(to),
         Effect::Read(_) | Effect::ReadOther(_) | Effect::Swap { .. } => None,
         Effect::Write(symbol) => Some(symbol),
-        Effect::Append(text) => Some(timeline.problem.values.append(state, text)),
+        Effect::Append(text) => Some(values.append(state, text)),
     }
 }
 
@@ -228,6 +229,9 @@ fn has_too_few_writers<const W: usize>(
 ) -> bool {
     let values = &timeline.problem.values;
     let Some(position) = values.position(value) else { return false };
+    if values.matches_nil(value) {
+        return false;
+    }
 
     // Count the uses by steps that are invoked later, and add those by pending ones.
     let mut count = timeline.upcoming.uses_later(position, timeline.time(at.level));
@@ -331,6 +335,7 @@ impl Supply {
     fn cannot_produce(&self, timeline: &mut Timeline<'_>, mut symbol: Symbol) -> bool {
         let mut used: Vec<u32> = Vec::new();
         while symbol != self.current
+            && !timeline.problem.values.matches_nil(symbol)
             && !self.writes.contains(&symbol)
             && !timeline.upcoming.writes_later(symbol, self.time)
         {
@@ -383,7 +388,9 @@ fn is_needed<const W: usize>(
 
     let has_failed_cas = timeline.problem.has_failed_cas;
     others.into_iter().any(|other| match other {
-        Effect::Read(symbol) | Effect::Swap { from: symbol, .. } => symbol == state,
+        Effect::Read(symbol) | Effect::Swap { from: symbol, .. } => {
+            timeline.problem.values.matches(symbol, state)
+        }
         Effect::ReadOther(symbol) => symbol == from.state,
         Effect::Append(text) => {
             has_failed_cas || timeline.problem.values.append(state, text) != UNOBSERVABLE
