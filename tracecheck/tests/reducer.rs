@@ -27,7 +27,7 @@ pub(crate) enum Causes {
 pub(crate) const REQUIRED: [Action; 4] =
     [Action::RunEnd, Action::GroupFormed, Action::PreVoteRequest, Action::ConfigChange];
 
-/// The events that each level of `trace-your-raft.md` adds. The second adds the state.
+/// The events that each level of `record-events.md` adds. The second adds the state.
 const LEVELS: [&[Action]; 6] = {
     use Action::*;
     [

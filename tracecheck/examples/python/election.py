@@ -6,8 +6,8 @@ from steps import Recorder
 
 a: dict[str, Any] = {"term": 0, "role": "follower", "votedFor": None, "commitIndex": 0, "log": []}
 b = dict(a)
-leader = Recorder("traces", 0, range(3), lambda: a)
-follower = Recorder("traces", 1, range(3), lambda: b)
+leader = Recorder("election", 0, range(3), lambda: a)
+follower = Recorder("election", 1, range(3), lambda: b)
 
 with leader:
     a.update(term=1, role="candidate", votedFor=0)

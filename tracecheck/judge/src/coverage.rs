@@ -138,13 +138,26 @@ impl Coverage {
     ) -> Vec<&'static str> {
         let mut unmet = Unmet::default();
         self.find_unmet(needs, extent, &mut unmet);
-        if extent == Extent::Whole {
+        // A step shows its other events whether or not it records a timeout.
+        if extent == Extent::Whole && !self.properties.marks_steps {
             unmet.actions |= bits(judges) & bits(Action::DESIGN) & !self.actions;
         }
 
         let actions = Action::ALL.iter().filter(|action| unmet.actions & bit(**action) != 0);
         let fields = unmet.details.into_iter().map(Detail::field);
-        actions.map(|action| action.name()).chain(fields).collect()
+        actions.map(|action| self.name_of(*action)).chain(fields).collect()
+    }
+
+    /// Returns what a user has to record for an event: itself, or the optional field of a step.
+    fn name_of(&self, action: Action) -> &'static str {
+        match action {
+            _ if !self.properties.marks_steps => action.name(),
+            Action::CoordFail => "timeout",
+            Action::Apply => "applied",
+            Action::SnapshotInstalled => "applied snapshots",
+            Action::ConfigChange => "state.config",
+            _ => action.name(),
+        }
     }
 
     fn find_unmet(&self, needs: &[Need], extent: Extent, unmet: &mut Unmet) {

@@ -2,7 +2,7 @@
 
 use crate::context::{Context, PerServer, Trigger};
 use crate::needs::Need::{Events, InPart};
-use crate::needs::{ARRIVALS, STATES};
+use crate::needs::{ARRIVALS, STATES, TIMEOUTS};
 use crate::quorum::ServerSet;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
@@ -33,7 +33,7 @@ A common bug is a heartbeat task that keeps running after the server has stepped
     ]),
     needs: &[
         Events(&[Action::CoordElected]),
-        InPart(&[STATES, ARRIVALS, Events(&[Action::CoordFail])]),
+        InPart(&[STATES, ARRIVALS, TIMEOUTS]),
     ],
     make: || Box::new(ActsAsElected::default()),
 };
