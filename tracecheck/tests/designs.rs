@@ -282,3 +282,84 @@ fn configurations() {
                 .configure(1, (3, 1, 0), &[1, 2], &[1, 2, 3], &[4]).end()),
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn answers_in_later_steps() {
+    // s2 has two requests, for the entries 1 and 2, and has answered neither.
+    let waiting = || {
+        let mut run = Script::with_leader();
+        run.write(1, &ENTRIES).append(1, 2, 1, (0, 0), FIRST).log(2, 1, 1).appended(1, 2, 1).write(2, FIRST);
+        let request = run.records.iter().rfind(|it| it.event.action() == Action::Send).map(|it| it.at);
+        run.append(1, 2, 1, (1, 1), &ENTRIES[1..2]).log(2, 2, 1).appended(1, 2, 1).write(2, &ENTRIES[1..2]);
+        (run, request)
+    };
+    let naming_first = |index| {
+        let (mut run, request) = waiting();
+        run.agree(2, 1, 1, index).last().cause = request;
+        run.reply(2, 1, 1, index).end()
+    };
+    let after_heartbeat = |confirmed, sent| {
+        let (mut run, _) = waiting();
+        run.copy(1, 2, 1, (0, 0), &[]).agree(2, 1, 1, confirmed).reply(2, 1, 1, sent).end()
+    };
+    check(&[
+        ("it names its request", "", naming_first(1)),
+        ("it confirms more than the request that it names", "L2", naming_first(2)),
+        ("only one request fits", "", after_heartbeat(1, 1)),
+        ("no request fits, and two are open", "L2? DS4 DS8", after_heartbeat(3, 1)),
+        ("the message claims more than any request", "L2", after_heartbeat(2, 3)),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn commits_and_logs_after_a_new_leaders_message() {
+    // s2 leads term 2, and has committed entry 1 of term 1, which s1 has too.
+    let new_leader = || {
+        let mut run = Script::with_leader();
+        run.write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), FIRST).election(2, 3, 2).write(2, &[(2, 2, 22)]);
+        run.replicate(2, 3, 2, (0, 0), &[ENTRIES[0], (2, 2, 22)]).commit(2, 2, &[ENTRIES[0], (2, 2, 22)]);
+        run
+    };
+    // The commit is recorded before the confirmation.
+    let commit = |prev: (Index, u64)| {
+        let mut run = new_leader();
+        run.append(2, 1, 2, prev, &[]).set(1, |state| state.commit_index = 1).appended(2, 1, 2);
+        run.learn_commit(1, 2, FIRST).agree(1, 2, 2, prev.0).end()
+    };
+    let install = |last_index, last_term| {
+        let mut run = new_leader();
+        run.take_snapshot(2, 2, 2, 7).send(2, Kind::InstallRequest, 1, 2).log(1, last_index, last_term);
+        run.set(1, |state| state.commit_index = 2).appended(2, 1, 2).snapshot(1, 2, 2, 7);
+        run.copy(2, 1, 2, (0, 0), &[]).end()
+    };
+    check(&[
+        ("the request covers the entry", "", commit((1, 1))),
+        ("it covers nothing", "L4", commit((0, 0))),
+        ("the conflicting log is discarded", "", install(2, 2)),
+        ("it is kept", "L10 DS8", install(3, 1)),
+    ]);
+}
+
+#[test]
+fn joiners_and_late_heartbeats() {
+    let uses_no_voters = |server| {
+        let mut run = Script::started(4).with_voters(3);
+        let [voters, voters_outgoing, learners] = Default::default();
+        run.election(1, 2, 1).configure(1, (1, 1, 0), &[1, 2, 3], &[], &[]);
+        run.record(server, Event::ConfigChange { voters, voters_outgoing, learners }).end()
+    };
+    let sends_as_follower = |server| {
+        let mut run = Script::with_leader();
+        run.copy(1, 2, 1, (0, 0), &[]).set(1, |state| state.role = Role::Follower);
+        run.record(1, Event::CoordStepDown { server_id: s(1), term: 1 }).recv(1, 2);
+        run.append(server, 3, 1, (0, 0), &[]).end()
+    };
+    check(&[
+        ("a joiner knows no voters", "", uses_no_voters(4)),
+        ("a voter knows none", "M3", uses_no_voters(3)),
+        ("the former leader sends", "DS5", sends_as_follower(1)),
+        ("another server sends", "E6 DS5", sends_as_follower(2)),
+    ]);
+}

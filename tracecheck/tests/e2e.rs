@@ -1,4 +1,4 @@
-//! The tests that need other programs: a browser, Python, or a validator for JSON Schema.
+//! The tests that need other programs: a browser, Python, Go, or a validator for JSON Schema.
 
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod cases;
@@ -10,12 +10,18 @@ mod runs;
 mod schema;
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod script;
+mod step_recorders;
+#[allow(dead_code, unused_imports, reason = "shared with the other test program")]
+mod steps;
 mod view;
 
 fn main() -> std::process::ExitCode {
     testkit::run(testkit::tests![
         contract::the_recorder_in_the_book_works,
         contract::the_json_schema_agrees_with_the_reader,
+        step_recorders::the_example_in_the_book_passes,
+        step_recorders::the_recorders_work_with_threads_snapshots_and_restarts,
+        step_recorders::a_page_has_the_users_names,
         view::clients::operations_without_a_valid_order_are_shown_as_bars,
         view::clients::a_valid_order_is_shown_for_the_selected_operation,
         view::clients::histories_from_other_tools_can_be_shown,

@@ -30,5 +30,6 @@ mod schema;
 mod script;
 mod sorted;
 mod stats;
+mod steps;
 mod text;
 mod tracing_log;
