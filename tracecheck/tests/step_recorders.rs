@@ -30,7 +30,9 @@ pub(crate) fn the_example_in_the_book_passes() {
     let run = |edit| check(&files, &["python3", "main.py"], "election", edit);
     let CliOutput { code, out, err } = run(NO_EDIT);
     assert_eq!(code, 0, "{out}{err}");
-    assert!(run(("ok=True", "ok=False")).out.contains("s0 declared itself the winner of term 1"));
+    assert!(
+        run(("1, ok=True", "1, ok=False")).out.contains("s0 declared itself the winner of term 1")
+    );
 }
 
 /// The programs replicate from several threads, send a snapshot, and restart.

@@ -148,12 +148,12 @@ impl Coverage {
         actions.map(|action| self.name_of(*action)).chain(fields).collect()
     }
 
-    /// Returns what a user has to record for an event: itself, or the optional field of a step.
+    /// Returns what a user has to record for an event: itself, or a fact of a step.
     fn name_of(&self, action: Action) -> &'static str {
         match action {
             _ if !self.properties.marks_steps => action.name(),
-            Action::CoordFail => "timeout",
-            Action::Apply => "applied",
+            Action::CoordFail => "election timeouts",
+            Action::Apply => "applied entries",
             Action::SnapshotInstalled => "applied snapshots",
             Action::ConfigChange => "state.config",
             _ => action.name(),

@@ -19,6 +19,7 @@ use crate::{
 use clap::{CommandFactory, Parser};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::process::ExitCode;
 use tracecheck_rules::Rule;
 
@@ -169,6 +170,16 @@ fn open(run: &Run) -> Result<(Header, Files), InputError> {
 }
 
 fn run_name(Run { paths, is_merged }: &Run) -> String {
+    // Steps have a folder for each run.
+    let folder = |path: &String| Some(Path::new(path).parent()?.to_str()?.to_owned());
+    if *is_merged
+        && let Some(name) = folder(&paths[0]).filter(|name| !name.is_empty())
+        && paths.iter().all(|path| folder(path).as_ref() == Some(&name))
+        && runs::has_steps(&paths[0])
+    {
+        return name;
+    }
+
     let names: Vec<&str> = paths.iter().map(|path| input::name(path)).collect();
     let names = if names.len() > MAX_NAMES { input::name_of_run(paths) } else { names.join(" + ") };
     if *is_merged { format!("{names} merged") } else { names }

@@ -41,7 +41,7 @@ pub(super) fn group(arguments: &[String]) -> Vec<Run> {
     runs
 }
 
-fn has_steps(path: &str) -> bool {
+pub(super) fn has_steps(path: &str) -> bool {
     input::is_regular_file(path) && input::open(path).is_ok_and(|mut it| steps::has_steps(&mut it))
 }
 

@@ -84,6 +84,7 @@ fn each_folder_is_a_run() {
     }
     let reports = cli.run(&["check", "--format", "json", "good", "bad"]).json();
     assert_eq!(reports.iter().map(|it| &it["overall"]).collect::<Vec<_>>(), ["pass", "fail"]);
+    assert_eq!(reports[1]["file"], "bad");
 
     let CliOutput { code, err, .. } = cli.run(&["check", "--merge", "good", "bad"]);
     assert!(code == 2 && err.contains("repeats step 1 of s0"), "{err}");

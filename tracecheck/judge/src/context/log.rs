@@ -124,7 +124,10 @@ impl Log {
         &self,
         entries: &'a SortedMap<(Index, Term), T>,
     ) -> Option<(Index, &'a T)> {
-        for ((index, term), value) in entries.iter().rev() {
+        for ((index, term), value) in entries.range(..=(self.last(), Term::MAX)).rev() {
+            if *index <= self.base {
+                break;
+            }
             if let EntryLookup::Entry(slot) = self.at(*index)
                 && slot.term == *term
             {

@@ -103,8 +103,11 @@ impl Members {
 
         // Add the configurations in between. One write may contain several, and each of them has
         // applied in turn.
-        for &((index, term), ref configuration) in self.entries.iter() {
-            if current_index < index && index < latest_index && log.term_at(index) == Some(term) {
+        for &((index, term), ref configuration) in self.entries.range((current_index, 0)..) {
+            if index >= latest_index {
+                break;
+            }
+            if current_index < index && log.term_at(index) == Some(term) {
                 periods.push(Period {
                     since: position,
                     index,
@@ -156,10 +159,9 @@ impl Members {
         index: Index,
         term: Term,
     ) -> Option<(Index, &Configuration)> {
-        let mut entries = self.entries.iter().rev();
-        let ((earlier, _), configuration) = entries.find(|((earlier, entry_term), _)| {
-            *entry_term == term && log.last() < *earlier && *earlier < index
-        })?;
+        let mut entries = self.entries.range((log.last().checked_add(1)?, 0)..).rev();
+        let ((earlier, _), configuration) =
+            entries.find(|((earlier, entry_term), _)| *entry_term == term && *earlier < index)?;
         Some((*earlier, configuration))
     }
 

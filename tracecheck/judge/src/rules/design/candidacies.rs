@@ -241,7 +241,7 @@ A common bug is to keep counting votes after becoming a follower.",
 #[derive(Default)]
 struct OneOutcome {
     /// The last event of each candidacy.
-    candidacies: SortedMap<(Server, Term), CandidacyEvent>,
+    candidacies: SortedMap<(Term, Server), CandidacyEvent>,
     /// The term and the record of each server's last Proposal.
     last_proposals: PerServer<Option<(Term, Stamp)>>,
 }
@@ -269,14 +269,14 @@ impl Rule for OneOutcome {
         let event = CandidacyEvent { action, at: record.at };
         let term = match record.event {
             Event::Proposal { term, .. } => {
-                self.candidacies.insert((server, term), event);
+                self.candidacies.insert((term, server), event);
                 *self.last_proposals.get_mut(server) = Some((term, record.at));
                 return;
             }
             // Pre-votes are requested for the term after the current one.
             // A candidate that has given up and asks for pre-votes may still win with late votes.
             Event::PreVoteRequest { term, .. } => {
-                if let Some(last) = self.candidacies.get_mut(&(server, term.saturating_sub(1)))
+                if let Some(last) = self.candidacies.get_mut(&(term.saturating_sub(1), server))
                     && last.action == Action::ProposalRejected
                 {
                     last.action = Action::PreVoteRequest;
@@ -290,7 +290,7 @@ impl Rule for OneOutcome {
         };
 
         let name = action.name();
-        let mut previous_event = self.candidacies.insert((server, term), event);
+        let mut previous_event = self.candidacies.insert((term, server), event);
         // A later candidacy gives this one up. If there is a state, DS8 reports its term instead.
         if let Some((last_term, at)) = *self.last_proposals.get_mut(server)
             && last_term > term

@@ -43,7 +43,7 @@ struct ActsAsElected {
     /// The last election that each server won.
     leaderships: PerServer<Option<Leadership>>,
     /// How each leadership ended, if the trace has states.
-    step_downs: SortedMap<(Server, Term), StepDown>,
+    step_downs: SortedMap<(Term, Server), StepDown>,
 }
 
 /// A CoordStepDown record.
@@ -256,9 +256,9 @@ impl Rule for ActsAsElected {
             if let Event::CoordStepDown { .. } = record.event
                 && let Some(step_down) = StepDown::new(cx, server, term, record)
             {
-                self.step_downs.insert((server, term), step_down);
+                self.step_downs.insert((term, server), step_down);
             }
-            let step_down = self.step_downs.get(&(server, term)).filter(|it| it.at.inc == at.inc);
+            let step_down = self.step_downs.get(&(term, server)).filter(|it| it.at.inc == at.inc);
             if let Some(failure) = step_down.and_then(|it| it.check_contents(server, record)) {
                 return tally.fail(failure);
             }

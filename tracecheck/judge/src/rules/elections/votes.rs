@@ -116,7 +116,7 @@ const VOTE_EVENTS: &[Action] = &[
 #[derive(Default)]
 struct OneVote {
     /// The first binding vote of each server in each term.
-    first_votes: SortedMap<(Server, Term), BindingVote>,
+    first_votes: SortedMap<(Term, Server), BindingVote>,
     /// Each server's last binding vote, cached because the same vote is seen many times.
     last_votes: PerServer<Option<BindingVote>>,
     /// The last vote in each server's state.
@@ -231,7 +231,7 @@ impl OneVote {
             return;
         }
 
-        let first_vote = *self.first_votes.get_or_insert_with((voter, vote.term), || vote);
+        let first_vote = *self.first_votes.get_or_insert_with((vote.term, voter), || vote);
         if first_vote.candidate != vote.candidate {
             return tally.fail(double_vote(voter, first_vote, vote));
         }

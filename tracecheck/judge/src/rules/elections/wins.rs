@@ -86,7 +86,14 @@ impl Rule for WinsWithQuorum {
             return tally.met();
         };
 
-        let failure = too_few_votes(server, term, &voters, &shortfall)
+        let mut failure = too_few_votes(server, term, &voters, &shortfall);
+        if cx.properties().marks_steps && shortfall.counts(server) && !granted.contains(server) {
+            failure.expected = format!(
+                "{server} should have set votedFor to itself if it counts its own vote. Otherwise, it \
+                 can vote again in that term, at least after a restart."
+            );
+        }
+        let failure = failure
             .convention_if(cx.is_only_voter(server))
             .shown_by_all(notes)
             .shown_by_all(reply_without_vote(cx, server, term))
@@ -249,7 +256,7 @@ struct OneLeader {
     /// The first CoordElected of each term.
     elected: SortedMap<Term, Stamp>,
     /// The election timeout that ended a term's leadership on the leader itself.
-    step_down_timeouts: SortedMap<(Server, Term), Stamp>,
+    step_down_timeouts: SortedMap<(Term, Server), Stamp>,
 }
 
 /// Checks an AppendEntries from a server that is not the leader, but may have just stepped down.
@@ -307,7 +314,7 @@ impl Rule for OneLeader {
             Event::CoordElected { term, .. } => term,
             Event::AppendEntry { term, .. } => {
                 if record.state.is_some_and(|state| state.role != Role::Leader) {
-                    let timeout = self.step_down_timeouts.get(&(server, term)).copied();
+                    let timeout = self.step_down_timeouts.get(&(term, server)).copied();
                     let has_won =
                         self.elected.get(&term).is_some_and(|at| at.node == server.into());
                     check_sender_is_leader(cx, server, timeout, has_won, record, tally);
@@ -321,7 +328,7 @@ impl Rule for OneLeader {
                     && let Some(state) = cx.state_before_step(server)
                     && state.role == Role::Leader
                 {
-                    self.step_down_timeouts.insert((server, state.term), record.at);
+                    self.step_down_timeouts.insert((state.term, server), record.at);
                 }
                 return;
             }

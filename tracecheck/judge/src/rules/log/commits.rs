@@ -231,7 +231,17 @@ fn check_within_log(cx: &Context, record: &Record, tally: &mut Tally) {
     else {
         return;
     };
-    if commit_index > last_index {
+    let before = cx.state_before_step(server).filter(|_| !cx.properties().follows_handouts);
+    if commit_index > last_index && before.is_some_and(|state| state.commit_index >= commit_index) {
+        let failure = Failure::new(
+            format!(
+                "{server}'s log ends at entry {last_index}, but it had committed the entries up to \
+                 {commit_index}."
+            ),
+            format!("{server} should have kept its committed entries."),
+        );
+        tally.fail(failure.shown_by(record.at, format!("commit index {commit_index}")));
+    } else if commit_index > last_index {
         let failure = Failure::new(
             format!(
                 "{server} advanced its commit index to {commit_index}, but its last log index was \
