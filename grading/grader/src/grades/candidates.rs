@@ -7,7 +7,7 @@ use crate::grades::member::Member;
 use crate::grades::record::{PartResult, Student};
 use crate::grades::store::{Store, hash};
 use crate::grades::versions::{Version, Versions, competes, key};
-use crate::intake::{Concern, Submission, SubmissionTime, TimeSource, Timeline};
+use crate::intake::{Concern, Flag, Submission, SubmissionTime, TimeSource, Timeline};
 use crate::people::Rubric;
 use labs::error::CliError;
 use labs::files::Files;
@@ -62,11 +62,16 @@ impl Candidates<'_> {
         let graded = self.grade_earlier(submission, &mut newest, attempts.clone())?;
         newest.submitted = submitted;
 
-        for attempt in attempts
-            .iter_mut()
-            .filter(|attempt| submission.is_listed || !is_later_upload(attempt, &newest))
-        {
-            attempt.results.parts.retain(|part, _| !newest.results.parts.contains_key(part));
+        // Keep the upload whose time a stale list repeats. It competes once the list is corrected.
+        let reused = Flag::reused_time(newest.submitted.time);
+        for attempt in &mut attempts {
+            let had_time_first = submission.flags.contains(&reused)
+                && attempt.submitted == newest.submitted
+                && !attempt.flags.contains(&reused)
+                && !attempt.has_same_files(&newest);
+            if submission.is_listed || !(had_time_first || is_later_upload(attempt, &newest)) {
+                attempt.results.parts.retain(|part, _| !newest.results.parts.contains_key(part));
+            }
         }
         attempts.extend(graded);
         // Store the newest version too. A later download may no longer contain it.

@@ -303,3 +303,18 @@ fn two_lists_for_one_download_need_a_decision_in_any_order() {
     }
     assert_eq!(course.run(""), "ana 7?, bo 0");
 }
+
+#[test]
+fn a_stale_list_does_not_erase_the_upload_that_had_its_time() {
+    let course = Course::new(CLASS);
+    course.write("class/ana/election.rs", "+++++++++");
+    course.write("class/times.csv", "id,time\nana,2020-10-01 12:00\n");
+    assert_eq!(course.run("--part lab2a"), "ana 9, bo 0");
+    course.write("class/ana/election.rs", "++++++++++");
+    for _ in 0..2 {
+        assert_eq!(course.run("--part lab2a"), "ana 10?, bo 0");
+    }
+    course.edit("class/times.csv", "10-01", "10-06");
+    assert_eq!(course.run("--part lab2a"), "ana 10?, bo 0");
+    assert_eq!(course.grade("settle ana lower --grades ./grades"), "ana 9, bo 0");
+}
