@@ -3,6 +3,7 @@
 //! A run assigns submissions only for the parts that it grades. For the others, students keep what
 //! they had, so joining a team does not earn them its earlier labs.
 
+use crate::grades::choices::Choices;
 use crate::grades::ledger::Ledger;
 use crate::grades::member::{Member, PEOPLE_FILE, Timing, with_unlisted};
 use crate::grades::store::Store;
@@ -54,6 +55,7 @@ pub(super) fn update(
     };
 
     let mut members = Vec::new();
+    let mut old_members = Vec::new();
     let mut former_ids = BTreeMap::new();
     for student in &students {
         let record = run.find_record(student);
@@ -66,12 +68,14 @@ pub(super) fn update(
         if let Some(own) = without_work.find(|other| other.id == student.person.id) {
             old.flags.extend(own.flags.clone());
         }
+        old_members.push(old.clone());
         let mut member = run.member(student, old);
         for part in parts {
             member.record_run(part, matches);
         }
         members.push(member);
     }
+    run.carry_over_choices(store, &old_members, &members)?;
 
     // Students who submitted nothing this time and are missing from the class list keep their
     // previous grades.
@@ -111,6 +115,36 @@ impl<'a> Run<'a> {
             return None;
         }
         owners.min_by_key(|old| old.name != person.name)
+    }
+
+    /// Keeps staff's choices if the work of the same students gets another ID, as it does when a
+    /// teammate uploads last, or when staff change to imports. Both lists have the same order.
+    fn carry_over_choices(
+        &self,
+        store: &Store,
+        before: &[Member],
+        after: &[Member],
+    ) -> Result<(), CliError> {
+        let mut choices = Choices::load(store)?;
+        let mut has_changed = false;
+        for part in self.parts {
+            let ids = Vec::from_iter(
+                before
+                    .iter()
+                    .zip(after)
+                    .map(|(old, new)| (old.submission_for(part), new.submission_for(part))),
+            );
+            for &(old, new) in &ids {
+                if let (Some(old_id), Some(new_id)) = (old, new)
+                    && old != new
+                    && self.downloaded(old).is_none()
+                    && ids.iter().all(|(from, to)| (*from == old) == (*to == new))
+                {
+                    has_changed |= choices.rename(part, old_id, new_id);
+                }
+            }
+        }
+        if has_changed { choices.save(store) } else { Ok(()) }
     }
 
     /// Returns a student's `old` record, updated by this run.

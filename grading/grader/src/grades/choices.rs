@@ -108,6 +108,15 @@ impl Choices {
         Ok(())
     }
 
+    /// Moves the choice for a part to a submission's new ID. Returns whether there was one.
+    pub(super) fn rename(&mut self, part: &str, old: &str, new: &str) -> bool {
+        let Some(choice) = self.0.get_mut(old).and_then(|parts| parts.remove(part)) else {
+            return false;
+        };
+        self.set(new, part, choice);
+        true
+    }
+
     pub(crate) fn get(&self, submission: &str, part: &str) -> Option<&Choice> {
         self.0.get(submission)?.get(part)
     }

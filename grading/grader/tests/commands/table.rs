@@ -318,3 +318,32 @@ fn a_stale_list_does_not_erase_the_upload_that_had_its_time() {
     assert_eq!(course.run("--part lab2a"), "ana 10?, bo 0");
     assert_eq!(course.grade("settle ana lower --grades ./grades"), "ana 9, bo 0");
 }
+
+#[test]
+fn a_chosen_time_survives_the_change_to_importing() {
+    let course = Course::new(CLASS);
+    moodle(&course, "class", "Ana Frost_71", "++++++++++");
+    worksheet(&course, "class/times.csv", &["71,Ana Frost,a@x.edu,2020-10-01"]);
+    course.run("--part lab2a");
+    course.grade("choose ana lab2a --time 2020-10-04T12:00 --grades ./grades");
+
+    std::fs::create_dir(course.path("one")).expect("the folder is writable");
+    for name in ["Ana Frost_71_assignsubmission_file", "times.csv"] {
+        std::fs::rename(course.path("class").join(name), course.path("one").join(name))
+            .expect("it exists");
+    }
+    course.import("./one --part lab2a");
+    assert_eq!(course.run(""), "ana 7, bo 0");
+}
+
+#[test]
+fn a_chosen_time_survives_a_teammates_upload() {
+    let course = Course::new("id,group\nana,T1\nbo,T1\n");
+    upload(&course, "one", "ana", 1, "++++++++++");
+    course.import("./one --part lab2a");
+    course.run("");
+    course.grade("choose ana lab2a --time 2020-10-04T12:00 --grades ./grades");
+    upload(&course, "one", "bo", 9, "+");
+    course.import("./one --part lab2a");
+    assert_eq!(course.run(""), "ana 7, bo 7");
+}
