@@ -2,7 +2,7 @@
 
 use super::derive::{Derived, HandIn};
 use super::table;
-use crate::intake::{Concern, Flag, Submission};
+use crate::intake::{Concern, Flag, Platform, Submission, TimeSource};
 use crate::people::{self, ClassList, MatchedClass, Nearest};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -46,6 +46,7 @@ impl Batch {
         let mut batch = Batch { parts: parts.to_vec(), submissions, matches, ..Batch::default() };
         batch.ask_about_choices(&lines);
         batch.add_teammates_uploads();
+        batch.ask_about_missing_times();
         batch.ask_about(&unowned, &roster.cloned().unwrap_or_default());
         batch.matches.notes.splice(..0, roster.iter().flat_map(|roster| roster.notes.clone()));
         batch
@@ -93,6 +94,28 @@ impl Batch {
                 submission.earlier.extend(other.clone().into_uploads());
             }
             submission.earlier.sort_by_key(|upload| upload.submitted_at);
+        }
+    }
+
+    /// Flags the imported uploads without a time, if a list has given one to others. Staff may have
+    /// forgotten the list for one download, or passed an old one.
+    fn ask_about_missing_times(&mut self) {
+        let is_imported = |upload: &Submission| upload.is_listed && !upload.has_entered_time;
+        let has_listed_time = |upload: &Submission| {
+            is_imported(upload)
+                && upload.submitted().is_some_and(|own| own.source == TimeSource::List)
+        };
+        let uses_list =
+            |own: &Submission| has_listed_time(own) || own.earlier.iter().any(has_listed_time);
+        if !self.submissions.iter().any(uses_list) {
+            return;
+        }
+
+        for submission in self.submissions.iter_mut().filter(|own| own.submitted_at.is_none()) {
+            let is_on_time = submission.platform == Platform::Canvas && !submission.marked_late;
+            if is_imported(submission) && !is_on_time && submission.flags.is_empty() {
+                submission.flags.push(Flag::missing_time());
+            }
         }
     }
 

@@ -131,6 +131,11 @@ impl Flag {
         ))
     }
 
+    /// Says that no list has given an upload a time.
+    pub(crate) fn missing_time() -> Flag {
+        Flag::maybe_later("The list of times has no time for this upload, so it counts as on time.")
+    }
+
     pub(crate) fn maybe_later(message: &str) -> Flag {
         Flag::new(message.to_owned(), Concern::Lateness { other: None })
     }

@@ -178,9 +178,7 @@ impl Times {
                 continue;
             }
             if times.is_empty() && !found.is_empty() && submission.submitted_at.is_none() {
-                let message =
-                    "The list of times has no time for this upload, so it counts as on time.";
-                submission.flags.push(Flag::maybe_later(message));
+                submission.flags.push(Flag::missing_time());
             }
             set_times(submission, &times);
             used.extend(found);

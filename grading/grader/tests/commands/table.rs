@@ -347,3 +347,17 @@ fn a_chosen_time_survives_a_teammates_upload() {
     course.import("./one --part lab2a");
     assert_eq!(course.run(""), "ana 7, bo 7");
 }
+
+#[test]
+fn an_imported_upload_without_a_time_needs_a_decision_if_others_have_one() {
+    let course = Course::new(CLASS);
+    course.write("one/ana/election.rs", "+++");
+    course.write("one/bo/election.rs", "++++++++++");
+    course.write("times.csv", "id,time\nana,2020-10-01 12:00\n");
+    course.import("./one --part lab2a --times ./times.csv");
+    assert_eq!(course.run(""), "ana 3, bo 10?");
+
+    course.write("one/ana/election.rs", "++++++++++");
+    course.import("./one --part lab2a");
+    assert_eq!(course.run(""), "ana 10?, bo 10?");
+}
