@@ -361,3 +361,16 @@ fn an_imported_upload_without_a_time_needs_a_decision_if_others_have_one() {
     course.import("./one --part lab2a");
     assert_eq!(course.run(""), "ana 10?, bo 10?");
 }
+
+#[test]
+fn giving_one_upload_to_another_student_does_not_give_them_later_ones() {
+    for (cell, totals) in [("bo", "ana 0?, bo 3"), ("Bo Reed + Ana Frost", "ana 9, bo 9")] {
+        let course = Course::new(CLASS);
+        upload(&course, "one", "ana", 1, "+++");
+        course.import("./one --part lab2a");
+        course.edit(TABLE, "\nana,", &format!("\n{cell},"));
+        upload(&course, "one", "ana", 2, "++++++++++");
+        course.import("./one --part lab2a");
+        assert_eq!(course.run(""), totals);
+    }
+}

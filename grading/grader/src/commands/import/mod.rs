@@ -141,7 +141,7 @@ fn add_rows(
         if lists.roster.is_none() {
             update.name_unlisted(&mut new);
         }
-        update.add(new, row.upload.is_students_choice());
+        update.add(new, row.upload.is_students_choice(), &index);
     }
 
     let Update { table, imports, .. } = update;

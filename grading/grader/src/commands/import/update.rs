@@ -5,6 +5,7 @@
 use crate::hand_ins::imports::{Imported, Imports};
 use crate::hand_ins::table::{Column, Table, TableRow};
 use crate::intake::{Concern, Flag, SubmissionTime, TimeSource};
+use crate::people::Index;
 use jiff::tz::TimeZone;
 
 const EARLIER_LIST: &str = "An earlier list";
@@ -22,7 +23,7 @@ pub(super) struct Update {
 
 impl Update {
     /// Adds an upload for the parts that do not have it yet.
-    pub(super) fn add(&mut self, mut new: Imported, is_students_choice: bool) {
+    pub(super) fn add(&mut self, mut new: Imported, is_students_choice: bool, class: &Index) {
         // A name such as `raft` may be anybody's.
         let mut may_repeat = !(self.is_single && new.student.is_empty());
         for index in (0..self.imports.rows.len()).rev() {
@@ -40,7 +41,7 @@ impl Update {
         }
         if !new.parts.is_empty() {
             self.compare_times(&mut new);
-            self.append(new);
+            self.append(new, class);
         }
     }
 
@@ -113,7 +114,7 @@ impl Update {
         }
     }
 
-    fn append(&mut self, mut new: Imported) {
+    fn append(&mut self, mut new: Imported, class: &Index) {
         // Staff's correction of a name also applies to that person's later uploads.
         let mut student = new.student.clone();
         for old in self.imports.rows.iter().filter(|old| old.submitter == new.submitter) {
@@ -122,7 +123,11 @@ impl Update {
                 && row.student != old.student
                 && (shares_part(old, &new) || new.student.is_empty())
             {
-                student.clone_from(&row.student);
+                // If they gave an upload to another student, they may have meant only that one.
+                let is_reassigned = !class
+                    .resolve_owners(&row.student)
+                    .is_superset(&class.resolve_owners(&old.student));
+                student = if is_reassigned { String::new() } else { row.student.clone() };
             }
         }
         while self.imports.find(&new.label).is_some() {
