@@ -3,6 +3,7 @@
 //! depend on traces.
 //!
 //! Invariant: their JSON and binary encodings never change, because traces and disks contain them.
+//! Only `tracecheck` replaces the names of servers, while it reports on another Raft's steps.
 
 mod kv;
 mod raft;
