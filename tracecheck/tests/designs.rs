@@ -303,7 +303,14 @@ fn answers_in_later_steps() {
         let (mut run, _) = waiting();
         run.copy(1, 2, 1, (0, 0), &[]).agree(2, 1, 1, confirmed).reply(2, 1, 1, sent).end()
     };
+    let mut reply_first = Script::with_leader();
+    reply_first.write(1, FIRST).append(1, 2, 1, (0, 0), FIRST).log(2, 1, 1).appended(1, 2, 1).write(2, FIRST);
+    let mut batched = Script::with_leader();
+    batched.write(1, &ENTRIES).append(1, 2, 1, (0, 0), FIRST).log(2, 1, 1).appended(1, 2, 1);
+    batched.append(1, 2, 1, (1, 1), &ENTRIES[1..]).log(2, 3, 1).appended(1, 2, 1).write(2, &ENTRIES);
     check(&[
+        ("the reply is recorded before its decision", "", reply_first.reply(2, 1, 1, 1).agree(2, 1, 1, 1).end()),
+        ("two requests share a write", "", batched.agree(2, 1, 1, 3).reply(2, 1, 1, 3).end()),
         ("it names its request", "", naming_first(1)),
         ("it confirms more than the request that it names", "L2", naming_first(2)),
         ("only one request fits", "", after_heartbeat(1, 1)),

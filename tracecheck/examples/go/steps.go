@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"sync"
 	"time"
 )
@@ -137,9 +138,10 @@ func (r *Recorder) Step() {
 	shift := s.SnapshotIndex - r.last.SnapshotIndex
 	for i := range terms {
 		terms[i], _ = r.entry(log.Index(i).Interface())
-		if lastTerm = terms[i]; same == i && shift >= 0 && shift+i < len(r.terms) && r.terms[shift+i] == terms[i] {
-			same++
-		}
+		lastTerm = terms[i]
+	}
+	for shift >= 0 && same < len(terms) && shift+same < len(r.terms) && r.terms[shift+same] == terms[same] {
+		same++
 	}
 	if same < len(terms) || shift+same < len(r.terms) {
 		r.Set("writes", []Fields{{"from": s.SnapshotIndex + same + 1, "entries": r.entries(log, same)}})
@@ -177,11 +179,16 @@ func Numbers(n int) (names []int) {
 	return names
 }
 
+// An RPC may turn an empty slice or map into nil.
+var withoutEmpty = strings.NewReplacer("null", "", "[]", "", "{}", "", `""`, "")
+
 func digest(command interface{}) interface{} {
 	if command == nil {
 		return nil
 	}
-	return crc32.ChecksumIEEE([]byte(fmt.Sprint(command)))
+	text, err := json.Marshal(command)
+	check(err)
+	return crc32.ChecksumIEEE([]byte(withoutEmpty.Replace(string(text))))
 }
 
 func check(err error) {

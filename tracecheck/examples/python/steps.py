@@ -10,8 +10,12 @@ from pathlib import Path
 from typing import Any
 
 
+def plain(value: Any) -> Any:
+    return getattr(value, "__dict__", None) or repr(value)
+
+
 def digest(command: Any) -> int | None:
-    text = json.dumps(command, sort_keys=True, default=repr)
+    text = json.dumps(command, sort_keys=True, default=plain)
     return None if command is None else zlib.crc32(text.encode())
 
 
@@ -43,17 +47,24 @@ class Recorder:
         self.facts: dict[str, Any] = {"voters": list(voters), **start}
         self.step()
 
-    def __enter__(self) -> None:
+    def acquire(self) -> None:
         self.lock.acquire()
         self.depth += 1
+        self.owner = threading.get_ident()
 
-    def __exit__(self, *_: object) -> None:
+    def release(self, *_: object) -> None:
         self.depth -= 1
         try:
             if self.depth == 0:
                 self.step()
         finally:
             self.lock.release()
+
+    __enter__, __exit__ = acquire, release
+
+    def _is_owned(self) -> bool:
+        """Lets `threading.Condition` use this lock."""
+        return self.depth > 0 and self.owner == threading.get_ident()
 
     def set(self, field: str, value: Any) -> None:
         """Adds a field to the step, such as "timeout" or "synced"."""

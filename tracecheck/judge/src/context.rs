@@ -285,18 +285,26 @@ impl Context {
 
     /// Compares a server's state with its log, if this record certainly begins its next step.
     fn compare_log_after_step(&mut self, server: Server, record: &Record) {
-        let is_later = self.server(server).is_some_and(|view| view.t_ns != record.t_ns);
-        let begins_step = matches!(record.event, Event::Recv { .. })
-            || (self.properties().marks_steps && is_later);
+        let Some(view) = self.server(server) else { return };
+        let begins_step = if self.properties().marks_steps {
+            view.t_ns != record.t_ns
+        } else {
+            // Another recorder may handle several messages before it writes.
+            matches!(record.event, Event::Recv { .. }) && view.last_write > view.last_recv
+        };
         if begins_step && self.first_log_mismatch.is_none() && self.is_judged(server) {
             self.first_log_mismatch = self.log_mismatch(server);
         }
     }
 
-    /// Returns a server's last state, and the last entry of its writes, if their logs differ.
+    /// Returns a server's last state, and the last entry of its writes, if their logs differ, or
+    /// if that entry is below the commit index.
     pub(crate) fn log_mismatch(&self, server: Server) -> Option<(RecordedState, (Index, Term))> {
         let last = self.server(server)?.state?;
-        Some((last, self.differing_log_end(server, &last.state)?))
+        let State { commit_index, last_index, last_term, .. } = last.state;
+        let commits_too_much = self.properties().marks_steps && commit_index > last_index;
+        let end = self.differing_log_end(server, &last.state);
+        Some((last, end.or(commits_too_much.then_some((last_index, last_term)))?))
     }
 
     /// Returns the index and term with which a server's writes end, if this state contradicts them.
@@ -592,6 +600,13 @@ impl Context {
             && matches!(record.event, Event::CoordElected { .. })
             && self.order.is_first_incarnation(record.at)
             && view.is_some_and(|view| view.follows_start(record.at))
+    }
+
+    /// If the record is a restart that has undone steps which no other server had seen, returns the
+    /// last record before them. The reader of steps makes that its cause.
+    pub(crate) fn resumes_from(&self, record: &Record) -> Option<Stamp> {
+        let is_start = matches!(record.event, Event::ServerStart { .. });
+        record.cause.filter(|_| is_start && self.properties().marks_steps)
     }
 
     /// Whether a server is a quorum by itself, in a configuration of its current step.

@@ -25,6 +25,8 @@ struct Inbox {
     open: PerServer<VecDeque<Delivery>>,
     /// The last Recv.
     last_arrival: Option<Stamp>,
+    /// That request, if its reply was recorded before its decision.
+    replied_early: Option<Delivery>,
 }
 
 /// A request that has arrived.
@@ -144,6 +146,7 @@ impl Pairing {
         match record.event {
             Event::Recv { kind, from, term, .. } => {
                 inbox.last_arrival = Some(at);
+                inbox.replied_early = None;
                 if !kind.is_reply() {
                     let (has_recv, decision) = (true, None);
                     let delivery =
@@ -194,6 +197,12 @@ impl Inbox {
     /// Pairs a decision, which describes its request as `decided`.
     fn decide(&mut self, decided: Delivery) -> Answer {
         let is_undecided = |it: &Delivery| it.kind == decided.kind && it.decision.is_none();
+        if let Some(early) = self.replied_early.take_if(|it| it.kind == decided.kind) {
+            return Answer {
+                delivery: Delivery { decision: decided.decision, ..early },
+                is_certain: true,
+            };
+        }
         let found = decided.cause.and_then(|cause| self.find_named(cause, is_undecided));
         let found = found.or_else(|| self.find_undecided(&decided));
         let Some(Found { from, position, is_certain }) = found else {
@@ -265,6 +274,9 @@ impl Inbox {
             None => find_for_reply(self.open.get_mut(to), to, reply, is_in_order)?,
         };
         let delivery = self.open.get_mut(from).remove(position)?;
+        if delivery.decision.is_none() && self.last_arrival == Some(delivery.at) {
+            self.replied_early = Some(delivery);
+        }
         Some(Answer { delivery, is_certain })
     }
 }

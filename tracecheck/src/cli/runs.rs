@@ -36,6 +36,14 @@ pub(super) fn group(arguments: &[String]) -> Vec<Run> {
             files.extend(expand(argument));
         }
     }
+
+    // A server that is killed before its first step leaves an empty file.
+    let is_unused = |file: &TraceFile| {
+        let is_sibling = |path: &String| Path::new(path).parent() == file.directory();
+        file.is_empty && file.header.is_none() && step_files.iter().any(is_sibling)
+    };
+    files.retain(|file| !is_unused(file));
+
     let mut runs = group_events(&files);
     runs.extend(group_steps(step_files));
     runs

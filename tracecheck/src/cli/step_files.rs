@@ -34,7 +34,7 @@ impl StepFiles {
         }
         server_names::set(&run.names);
         let events = Events::new(run).map_err(unreadable)?;
-        notes.extend(events.notes.iter().map(|note| describe(&names, note)));
+        notes.extend(events.note.iter().map(|note| describe(&names, note)));
         Ok(StepFiles { names, events, notes })
     }
 

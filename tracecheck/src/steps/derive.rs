@@ -28,7 +28,11 @@ pub(crate) struct Events {
     order: std::vec::IntoIter<usize>,
     /// Why some steps are not judged. The run then has no end.
     pub(crate) missing: Option<StepError>,
-    pub(crate) notes: Vec<StepError>,
+    pub(crate) note: Option<StepError>,
+    /// See [`Order::resumed`].
+    resumed: FxHashMap<usize, usize>,
+    /// The number of records that its incarnation had after each step so far, by position.
+    seqs: Vec<u64>,
     shared: Shared,
     servers: FxHashMap<Server, Incarnation>,
     /// The records of the current step that have not been returned.
@@ -75,7 +79,7 @@ struct Deriver<'a> {
 
 impl Events {
     pub(crate) fn new(run: Run) -> Result<Events, StepError> {
-        let Order { steps, missing, notes } = order(&run)?;
+        let Order { steps, missing, resumed, note } = order(&run)?;
         let mut applied = run.steps.iter().flat_map(|(_, step)| step.applied());
         let shared = Shared {
             network: Network::new(&run, &steps),
@@ -83,11 +87,13 @@ impl Events {
             shows_loads: applied.any(|applied| applied.snapshot.is_some()),
         };
         Ok(Events {
+            seqs: vec![0; run.steps.len()],
             run,
             order: steps.into_iter(),
             has_ended: missing.is_some(),
             missing,
-            notes,
+            note,
+            resumed,
             shared,
             servers: FxHashMap::default(),
             ready: VecDeque::new(),
@@ -158,7 +164,17 @@ impl Events {
             shared,
             records,
         };
-        if step.step == 1 { deriver.derive_start() } else { deriver.derive_step() }
+        if step.step == 1 {
+            let kept = self.resumed.get(&position).map(|&kept| Stamp {
+                node: server.into(),
+                inc: run.step(kept).incarnation,
+                seq: self.seqs[kept],
+            });
+            deriver.derive_start(kept);
+        } else {
+            deriver.derive_step();
+        }
+        self.seqs[position] = deriver.own.seq;
     }
 }
 
@@ -188,8 +204,9 @@ impl Iterator for Events {
 }
 
 impl Deriver<'_> {
-    fn derive_start(&mut self) {
-        self.record(Event::ServerStart { server_id: self.server });
+    /// `kept` is the last record that the restart does not undo, if it undoes any.
+    fn derive_start(&mut self, kept: Option<Stamp>) {
+        self.record_caused(Event::ServerStart { server_id: self.server }, kept);
         self.restore();
         self.change_configuration();
         self.win();

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 #[serde(deny_unknown_fields)]
 pub(super) struct Step {
     pub(super) server: Name,
-    #[serde(default = "first_incarnation")]
+    #[serde(default = "first_incarnation", deserialize_with = "incarnation")]
     pub(super) incarnation: u32,
     /// Its number in the incarnation. Step 1 is the start, whose writes are the contents of the disk.
     pub(super) step: u64,
@@ -21,7 +21,7 @@ pub(super) struct Step {
     pub(super) voters: Option<Vec<Name>>,
     pub(super) durability: Option<Durability>,
     pub(super) state: State,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) timeout: bool,
     pub(super) received: Option<Id>,
     pub(super) snapshot: Option<Box<Snapshot>>,
@@ -34,6 +34,16 @@ pub(super) struct Step {
 
 fn first_incarnation() -> u32 {
     1
+}
+
+fn incarnation<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_else(first_incarnation))
+}
+
+fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
 impl Step {
@@ -123,7 +133,7 @@ pub(super) struct Disk {
     pub(super) voted_for: Option<Name>,
     pub(super) last_index: Index,
     pub(super) last_term: EntryTerm,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) snapshot_index: Index,
 }
 

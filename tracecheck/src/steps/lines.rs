@@ -5,6 +5,8 @@ use super::format::{Name, Step};
 use crate::cli::files::{Location, location};
 use crate::read::{MAX_LINE_BYTES, Problem};
 use crate::text::Text;
+use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
+use std::fmt;
 use std::io::{BufRead, Read};
 
 /// The steps of a run's files, as they were read.
@@ -26,11 +28,33 @@ pub fn has_steps(input: &mut dyn BufRead) -> bool {
     let Some(line) = lines.find(|line| !line.trim_ascii().is_empty()) else {
         return false;
     };
-    let line = String::from_utf8_lossy(&line);
-    let has = |field: &str| line.contains(&format!("\"{field}\""));
-    line.trim_start().starts_with('{')
-        && (has("step") && has("state") || has("server") && (has("step") || has("state")))
-        && !["schema", "action", "TracerIdentity"].into_iter().any(has)
+
+    // The line may be longer than the buffer, so use the fields up to any error.
+    let mut fields = Vec::new();
+    let _ = serde_json::Deserializer::from_slice(&line).deserialize_map(FieldNames(&mut fields));
+    let has = |name: &str| fields.iter().any(|field| field == name);
+    let has_own_field = ["step", "writes", "sent", "applied"].into_iter().any(has);
+    (has_own_field || (has("server") && has("state")))
+        && !["schema", "node", "process", "TracerIdentity"].into_iter().any(has)
+}
+
+/// Collects the names of an object's fields.
+struct FieldNames<'a>(&'a mut Vec<String>);
+
+impl<'de> Visitor<'de> for FieldNames<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        while let Some(name) = map.next_key()? {
+            self.0.push(name);
+            map.next_value::<IgnoredAny>()?;
+        }
+        Ok(())
+    }
 }
 
 /// Returns the ID of a file's first step, if that can be read.

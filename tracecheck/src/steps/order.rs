@@ -8,7 +8,7 @@ use super::StepError;
 use super::format::{Id, Name, Step};
 use super::run::Run;
 use crate::cli::files::Location;
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::VecDeque;
 use tracecheck_schema::{Durability, Index, Role, Term};
 
@@ -18,12 +18,14 @@ pub(super) struct Order {
     pub(super) steps: Vec<usize>,
     /// Why some steps cannot be judged.
     pub(super) missing: Option<StepError>,
-    /// Remarks on restarts.
-    pub(super) notes: Vec<StepError>,
+    /// For each restart that undoes steps, the last step that it keeps.
+    pub(super) resumed: FxHashMap<usize, usize>,
+    pub(super) note: Option<StepError>,
 }
 
 pub(super) fn order(run: &Run) -> Result<Order, StepError> {
-    let mut order = Order { steps: Vec::new(), missing: None, notes: Vec::new() };
+    let note = note_second_run(run);
+    let mut order = Order { steps: Vec::new(), missing: None, resumed: FxHashMap::default(), note };
     let received: FxHashSet<&Id> =
         run.steps.iter().filter_map(|(_, step)| step.received.as_ref()).collect();
 
@@ -41,7 +43,8 @@ pub(super) fn order(run: &Run) -> Result<Order, StepError> {
             }
             if step.step == 1 {
                 arrived.clear();
-                order.notes.extend(undo_unseen_steps(run, &mut history, position, &received));
+                let kept = last_kept_step(run, &history, position, &received);
+                order.resumed.extend(kept.map(|kept| (position, kept)));
             }
             arrived.extend(&step.received);
             check_replies(*location, step, &arrived)?;
@@ -51,7 +54,6 @@ pub(super) fn order(run: &Run) -> Result<Order, StepError> {
         first += steps.len();
     }
 
-    order.notes.extend(note_second_run(run));
     order.steps = interleave(run, &mut histories);
     if order.missing.is_none()
         && let Some(stuck) = histories.iter().filter_map(VecDeque::front).next()
@@ -65,20 +67,24 @@ pub(super) fn order(run: &Run) -> Result<Order, StepError> {
 
 /// Describes the lost line on which a step depends directly. `previous` is its server's last step.
 fn describe_loss(run: &Run, previous: Option<&Step>, step: &Step) -> Option<String> {
-    let (incarnation, number) = previous.map_or((0, 0), |it| (it.incarnation, it.step));
     let Name(server) = &step.server;
+    let last_incarnation = previous.map_or(0, |it| it.incarnation);
+    let last_step =
+        previous.filter(|it| it.incarnation == step.incarnation).map_or(0, |it| it.step);
     let requests = step.sent().iter().filter_map(|message| message.request.as_ref());
     let unknown = step.received.iter().chain(requests).find(|id| run.find(id).is_none());
 
-    let problem = if step.incarnation - incarnation > 1 {
+    let problem = if step.incarnation - last_incarnation > 1 {
         format!(
             "is in incarnation {} of {server}, but the one before it is missing",
             step.incarnation
         )
-    } else if step.step - 1 != if step.incarnation == incarnation { number } else { 0 } {
+    } else if step.step - last_step > 1 {
         format!("is step {} of {server}, but the one before it is missing", step.step)
+    } else if let Some(Id(id)) = unknown {
+        format!("refers to the message `{id}`, which no step sends")
     } else {
-        format!("refers to the message `{}`, which no step sends", unknown?.0)
+        return None;
     };
     Some(format!(
         "{problem}, so the steps that depend on it are not judged. Pass all lines of the run"
@@ -127,15 +133,15 @@ impl<'a> Persistent<'a> {
     }
 }
 
-/// Removes the last steps before the restart at `start`, if its disk lacks them and no other server
-/// has seen them. A process may record a step before its write, and a test that replaces a server
-/// may leave the old one running in isolation.
-fn undo_unseen_steps(
+/// Returns the step from which the restart at `start` resumes, if its disk lacks later ones that no
+/// other server has seen. A process may record a step before its write, and a test that replaces a
+/// server may leave the old one running in isolation.
+fn last_kept_step(
     run: &Run,
-    history: &mut Vec<usize>,
+    history: &[usize],
     start: usize,
     received: &FxHashSet<&Id>,
-) -> Option<StepError> {
+) -> Option<usize> {
     if run.durability == Durability::Real {
         return None;
     }
@@ -146,23 +152,19 @@ fn undo_unseen_steps(
     let mut kept = None;
     let mut snapshot_index = 0;
     let mut commit_index = 0;
-    for (count, position) in (first + 1..).zip(&history[first..]) {
+    for position in &history[first..] {
         let step = run.step(*position);
         let persistent = Persistent::after(step, snapshot_index);
         let commits = step.state.role == Role::Leader && step.state.commit_index > commit_index;
         if persistent == restored {
-            kept = Some(count);
+            kept = Some(*position);
         } else if commits || step.sent().iter().any(|message| received.contains(&message.id)) {
             kept = None;
         }
         snapshot_index = persistent.snapshot_index;
         commit_index = step.state.commit_index;
     }
-
-    let undone = history.split_off(kept?);
-    let problem = "and the later steps of that incarnation are not judged: the restart undid them, and \
-                   no other server had seen them";
-    Some(StepError::new(run.location(*undone.first()?), problem))
+    kept.filter(|kept| Some(kept) != history.last())
 }
 
 /// Notes a run in which every server restarts with nothing. Two runs in one folder look like that.

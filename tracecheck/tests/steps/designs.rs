@@ -216,3 +216,58 @@ fn a_leader_that_stays_after_its_removal_gets_a_warning() {
     });
     assert_eq!(objections, "(E11)");
 }
+
+#[test]
+fn steps_that_a_restart_undoes_are_still_judged() {
+    let undone = |role: &'static str| {
+        after_commit("assumed", |run| {
+            run.step(1, json!({ "term": 2, "role": role, "votedFor": 1 }), json!({}));
+            run.restart(1, json!({ "term": 1, "votedFor": 0 }), &[1]).elect(0, 1, 2);
+        })
+    };
+    assert_eq!(undone("candidate"), "");
+    assert_eq!(undone("leader"), "E4 E6");
+}
+
+#[test]
+fn a_commit_index_beyond_the_log_fails_in_every_role() {
+    for server in 0..3 {
+        let commit = |run: &mut Run| _ = run.step(server, json!({ "commitIndex": 5 }), json!({}));
+        assert!(after_commit("assumed", commit).contains("DS8"), "s{server}");
+    }
+}
+
+#[test]
+fn only_the_leader_of_a_term_provides_entries_and_snapshots() {
+    let write_later = |is_deposed: bool| {
+        after_commit("assumed", |run| {
+            let request = run.write(0, 2, &[1]).append(0, 1, (1, 1), &[1]);
+            if is_deposed {
+                run.stand(1, 2, 2);
+            }
+            run.receive(1, request, json!({})).write(1, 2, &[1]);
+        })
+    };
+    assert_eq!(write_later(false), "");
+    assert_eq!(write_later(true), "L11");
+    assert_eq!(after_commit("assumed", |run| _ = run.write(1, 2, &[1])), "L11");
+
+    let snapshot = json!({ "type": "InstallSnapshot", "to": 2, "lastIncludedIndex": 1 });
+    assert_eq!(after_commit("assumed", |run| _ = run.idle(1).send(snapshot)), "E6");
+}
+
+#[test]
+fn replies_that_promise_nothing_new_only_warn() {
+    let early_heartbeat_reply = after_commit("real", |run| {
+        let heartbeat = run.append(0, 2, (0, 0), &[]);
+        run.receive(2, heartbeat, json!({ "term": 1 })).reply(heartbeat, true);
+    });
+    assert_eq!(early_heartbeat_reply, "(D1)");
+
+    let unstored_snapshot = after_commit("assumed", |run| {
+        let request =
+            run.idle(0).send(json!({ "type": "InstallSnapshot", "to": 2, "lastIncludedIndex": 1 }));
+        run.receive(2, request, json!({ "term": 1 })).reply(request, true);
+    });
+    assert_eq!(unstored_snapshot, "(L2)");
+}

@@ -53,6 +53,8 @@ fn reports_have_the_users_lines_and_names() {
         let CliOutput { code, out, err } = cli.run(&[command, &["run.jsonl"]].concat());
         assert!(code == 0 && out.contains("carol"), "{command:?}: {out}{err}");
     }
+    cli.file("other.jsonl", voting_twice().text());
+    assert!(cli.run(&["diff", "other.jsonl", "run.jsonl"]).err.contains("the same servers"));
 }
 
 #[test]
@@ -82,12 +84,28 @@ fn each_folder_is_a_run() {
             cli.file(&format!("{folder}/{server}.jsonl"), format!("\u{feff}{text}"));
         }
     }
+    cli.file("good/0-2.jsonl", "");
+    assert_eq!(cli.run(&["check", "good/*"]).code, 0);
     let reports = cli.run(&["check", "--format", "json", "good", "bad"]).json();
     assert_eq!(reports.iter().map(|it| &it["overall"]).collect::<Vec<_>>(), ["pass", "fail"]);
     assert_eq!(reports[1]["file"], "bad");
 
     let CliOutput { code, err, .. } = cli.run(&["check", "--merge", "good", "bad"]);
     assert!(code == 2 && err.contains("repeats step 1 of s0"), "{err}");
+}
+
+#[test]
+fn steps_are_recognized_whatever_their_first_line_contains() {
+    let text = Run::with_commit("assumed").text();
+    let (first, rest) = text.split_once('\n').expect("there are several lines");
+    let long_command = json!({ "action": "put", "schema": "x".repeat(100_000) });
+    let entry = json!({ "term": 1, "command": long_command });
+    let start = r#""server":3,"step":1,"timeout":null,"incarnation":null,"state":{"term":1,
+        "role":"Follower","votedFor":null,"commitIndex":0,"lastIndex":1,"lastTerm":1}"#;
+    let start =
+        format!(r#"{{"writes":[{{"from":1,"entries":[{entry}]}}],{}}}"#, start.replace('\n', ""));
+    let CliOutput { out, err, .. } = check(&format!("{start}\n{first}\n{rest}"), &["-q"]);
+    assert!(out.contains("L5: Entry 1 of term 1 has one operation on s3"), "{out}{err}");
 }
 
 #[test]

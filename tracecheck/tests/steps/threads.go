@@ -10,7 +10,12 @@ import (
 const LOST = 0
 const threads, rounds = 4, 25
 
-type entry struct{ term, command int }
+type put struct{ Value *int }
+
+type entry struct{ term, value int }
+
+// Each call returns another pointer.
+func (e entry) command() put { return put{&e.value} }
 
 type server struct {
 	steps.Recorder
@@ -24,7 +29,7 @@ func start(me int, state steps.State, log []entry) *server {
 	s.Start("run", me, steps.Numbers(3), func() steps.State {
 		s.state.Log = s.log
 		return s.state
-	}, func(e interface{}) (int, interface{}) { return e.(entry).term, e.(entry).command })
+	}, func(e interface{}) (int, interface{}) { return e.(entry).term, e.(entry).command() })
 	return s
 }
 
@@ -52,7 +57,7 @@ func replicate(a, b *server) {
 	})
 	a.step(id, func() {
 		for ; a.state.CommitIndex < len(log); a.state.CommitIndex++ {
-			a.Apply(a.state.CommitIndex+1, log[a.state.CommitIndex].command)
+			a.Apply(a.state.CommitIndex+1, log[a.state.CommitIndex].command())
 		}
 	})
 }

@@ -1,5 +1,6 @@
 """Plays a run for the recorder: threads replicate, a snapshot is sent, and a server restarts."""
 
+import copy
 import threading
 from typing import Any
 
@@ -12,6 +13,11 @@ states: list[dict[str, Any]] = [
 ]
 
 
+class Put:
+    def __init__(self, value: int) -> None:
+        self.value = value
+
+
 def start(me: int) -> Recorder:
     return Recorder("run", me, range(3), lambda: states[me])
 
@@ -19,13 +25,13 @@ def start(me: int) -> Recorder:
 def replicate() -> None:
     for _ in range(ROUNDS):
         with leader:
-            a["log"].append((1, {"put": len(a["log"])}))
+            a["log"].append((1, Put(len(a["log"]))))
             log = list(a["log"])
             request = leader.send("AppendEntries", 1, 1, prevLogIndex=0, prevLogTerm=0,
                                   entries=log, leaderCommit=0)
         with follower:
             follower.receive(request)
-            b["log"] = max(b["log"], log, key=len)
+            b["log"] = max(b["log"], copy.deepcopy(log), key=len)
             reply = follower.reply(request, 1, True)
         with leader:
             leader.receive(reply)

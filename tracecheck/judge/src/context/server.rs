@@ -78,6 +78,8 @@ pub(crate) struct ServerView {
     pub(crate) answered: Option<Stamp>,
     /// The last Recv.
     pub(crate) last_recv: Option<Stamp>,
+    /// The last LogWrite of entries, or SnapshotWrite.
+    pub(super) last_write: Option<Stamp>,
     /// The last record that may mark the arrival of a message: one with a cause, or one of the
     /// recorder's own events.
     pub(super) last_arrival: Option<Stamp>,
@@ -139,6 +141,9 @@ impl ServerView {
             Event::Durable { term, voted_for, last_index, .. } => {
                 self.disk = Some(DiskState { term, voted_for, last_index, at });
                 self.synced = true;
+            }
+            Event::LogWrite { from: 1.., .. } | Event::SnapshotWrite { .. } => {
+                self.last_write = Some(at)
             }
             Event::VoteConfirm { .. } | Event::AppendConfirm { .. } => self.answered = Some(at),
             Event::CoordFail { .. } => {

@@ -373,10 +373,10 @@ impl Rule for SyncBeforeSend {
         }
         let Some(unsynced) = message.find_unsynced(cx) else { return tally.met() };
 
-        // A refusal promises nothing, and the entries in a snapshot are already committed.
+        // A refusal or a heartbeat's reply promises nothing, and the entries in a snapshot are already committed.
         let is_promise = match kind {
             Kind::VoteReply => votes_for.is_some(),
-            Kind::AppendReply => match_index.is_some(),
+            Kind::AppendReply => match_index.is_some_and(|index| index > 0),
             _ => !kind.is_reply(),
         };
         let failure = message

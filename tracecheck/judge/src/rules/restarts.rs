@@ -174,14 +174,14 @@ fn takes_back_vote(before: TermAndVote, after: TermAndVote) -> bool {
     after.term < before.term || (after.term == before.term && has_lost_vote)
 }
 
-/// Whether a disk has only gained something. A kill after a write, but before its step is recorded,
-/// has that effect.
+/// Whether a disk has lost no entry. It may have gained some, if its process was killed after a
+/// write, but before it recorded that step.
 fn is_ahead(restored: &Image, old: &Image) -> bool {
     let (old_last, old_term) = old.log.end();
     let (_, last_term) = restored.log.end();
     let snapshot = restored.log.snapshot_index();
     let keeps_log = restored.log.term_at(old_last) == old_term || snapshot > old_last;
-    snapshot >= old.log.snapshot_index() && (keeps_log || last_term > old_term)
+    keeps_log || last_term > old_term
 }
 
 /// Describes a synced entry that is gone although every leader since the disk's term has it, so
@@ -310,6 +310,10 @@ impl Rule for Restarts {
         let Some(server) = cx.judged(record) else { return };
 
         match &record.event {
+            // The reader of steps has compared this disk with an earlier one.
+            Event::ServerStart { .. } if cx.resumes_from(record).is_some() => {
+                *self.started.get_mut(server) = None;
+            }
             Event::ServerStart { .. } => {
                 *self.started.get_mut(server) = Some(Start { at: record.at, state: record.state });
                 if record.state.is_none() {

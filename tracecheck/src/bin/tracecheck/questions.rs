@@ -7,7 +7,7 @@ use crate::output::{Output, print_error};
 use crate::trace::Trace;
 use anyhow::{Context, bail};
 use tracecheck::answers::{Answer, Comparison, Inquiry};
-use tracecheck::read::{NS_PER_LINE, TRACING_KIT};
+use tracecheck::read::{NS_PER_LINE, STEPS_KIT, TRACING_KIT};
 use tracecheck::schema::{Header, Node, Op, Record, Server};
 use tracecheck::view::history;
 use tracecheck::{Stopwatch, is_rule_declaration};
@@ -78,6 +78,8 @@ pub(crate) fn parse_op(text: &str) -> anyhow::Result<Op> {
 pub(crate) struct Run {
     name: String,
     header: Header,
+    /// The names of its servers, if it has steps, which choose their own.
+    own_names: Option<Vec<String>>,
     records: Vec<Record>,
     /// `Unknown` if the trace ends in the middle of a line.
     status: Status,
@@ -122,11 +124,25 @@ impl Run {
             print_error(&format!("{name}: {truncation}"));
         }
         let status = if truncation.is_some() { Status::Unknown } else { Status::Pass };
-        Ok(Run { name, header, records, status })
+        let names = || header.servers.iter().map(Server::to_string).collect();
+        let own_names = (header.kit == STEPS_KIT).then(names);
+        Ok(Run { name, header, own_names, records, status })
     }
 
     fn inquiry(&self) -> Inquiry<'_> {
         Inquiry::new(&self.header, &self.records)
+    }
+
+    /// Refuses to compare runs in which one server would have two names.
+    pub(crate) fn check_comparable(&self, other: &Run) -> Result<(), InputError> {
+        if self.own_names == other.own_names {
+            return Ok(());
+        }
+        let problem = format!(
+            "cannot compare {} with {}: steps can be compared only with steps of the same servers",
+            other.name, self.name
+        );
+        Err((problem, Status::Unreadable))
     }
 
     /// Compares two runs. They are named by their file names, or by their paths if those are equal.
@@ -204,6 +220,10 @@ pub(crate) fn diff(args: &DiffArgs, out: &mut Output) -> anyhow::Result<Status> 
             return Ok(status);
         }
     };
+
+    if let Err((problem, _)) = after.check_comparable(&before) {
+        bail!(problem);
+    }
 
     let Comparison { answer, continuations, .. } = after.compare(&before, args.limit);
     // That a truncated trace ends early does not show that the runs differ.

@@ -141,7 +141,9 @@ fn build_page(args: &Args) -> Result<BuiltPage, InputError> {
     let comparison = match &args.compare {
         Some(path) => {
             let earlier = Run::load(std::slice::from_ref(path))?;
-            Some(Run::load(&args.files)?.compare(&earlier, CONTINUATION_EVENTS))
+            let run = Run::load(&args.files)?;
+            run.check_comparable(&earlier)?;
+            Some(run.compare(&earlier, CONTINUATION_EVENTS))
         }
         None => None,
     };

@@ -182,10 +182,20 @@ fn report_step(
 ) {
     let RecordedState { state, at } = after;
     let server = at.node;
-    let failure = Failure::new(
-        format!("{server} ended a step {}.", Mismatch::Writes { index, term }.describe(&state)),
-        format!("The log of {server} should have changed exactly as its recorded writes say."),
-    );
+    let failure = if state.last_index == index && state.last_term == term {
+        Failure::new(
+            format!(
+                "{server} ended a step with commit index {}, but its log ends at entry {index}.",
+                state.commit_index
+            ),
+            format!("{server} should have committed only entries that it has."),
+        )
+    } else {
+        Failure::new(
+            format!("{server} ended a step {}.", Mismatch::Writes { index, term }.describe(&state)),
+            format!("The log of {server} should have changed exactly as its recorded writes say."),
+        )
+    };
     let failure = failure.shown_by(at, "the end of the step");
     tally.fail_unless_missing(cx.describe_missing_from(server), "a write", failure);
 }

@@ -68,6 +68,7 @@ impl Rule for MonotonicTerms {
         // term is compared.
         terms.last.take_if(|seen| seen.at.inc != record.at.inc);
         terms.proposed.take_if(|seen| seen.at.inc != record.at.inc);
+        terms.persistent.take_if(|_| cx.resumes_from(record).is_some());
 
         // Within an incarnation, the term never decreases.
         if let Some(state) = record.state {

@@ -223,6 +223,19 @@ impl OneVote {
         None
     }
 
+    /// Forgets the votes that a restart has undone.
+    fn forget_votes_after(&mut self, voter: Server, kept: Stamp) {
+        *self.state_votes.get_mut(voter) = None;
+        let Some(last) = self.last_votes.get_mut(voter).take() else { return };
+        let own =
+            self.first_votes.range(..=(last.term, voter)).rev().filter(|((_, it), _)| *it == voter);
+        let undone: Vec<_> =
+            own.take_while(|(_, vote)| vote.at > kept).map(|(key, _)| *key).collect();
+        for key in undone {
+            self.first_votes.remove(&key);
+        }
+    }
+
     /// Judges a binding vote: it must be for the same candidate as the first one in its term.
     fn judge_vote(&mut self, voter: Server, vote: BindingVote, tally: &mut Tally) {
         let last_vote = self.last_votes.get_mut(voter);
@@ -309,6 +322,9 @@ impl Rule for OneVote {
         }
 
         let Some(voter) = cx.judged(record) else { return };
+        if let Some(kept) = cx.resumes_from(record) {
+            self.forget_votes_after(voter, kept);
+        }
         if let Some(state) = record.state
             && let Some(failure) = self.check_voted_for(cx, voter, state, record)
             && cx.coverage.shows(Detail::VotedFor)

@@ -246,7 +246,7 @@ A leader of an older term that has not heard of the new term yet is legal, becau
 A leader that steps down must stop sending heartbeats at once; otherwise they prevent the other servers from
 electing a new leader.",
     example: include_str!("../examples/E6.jsonl"),
-    wants: Wants::Only(&[Action::CoordElected, Action::AppendEntry, Action::CoordFail]),
+    wants: Wants::Only(&[Action::CoordElected, Action::AppendEntry, Action::CoordFail, Action::Send]),
     needs: &[Events(&[Action::CoordElected]), InPart(&[STATES, ARRIVALS])],
     make: || Box::new(OneLeader::default()),
 };
@@ -307,6 +307,10 @@ fn check_sender_is_leader(
 }
 
 impl Rule for OneLeader {
+    fn needs_ordinary_record(&self, cx: &Context, action: Action) -> bool {
+        action != Action::Send || cx.properties().marks_steps
+    }
+
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
 
@@ -318,6 +322,22 @@ impl Rule for OneLeader {
                     let has_won =
                         self.elected.get(&term).is_some_and(|at| at.node == server.into());
                     check_sender_is_leader(cx, server, timeout, has_won, record, tally);
+                }
+                return;
+            }
+            Event::Send { kind: Kind::InstallRequest, to, term, .. }
+                if cx.properties().marks_steps =>
+            {
+                if self.elected.get(&term).is_none_or(|at| at.node != server.into()) {
+                    let failure = Failure::new(
+                        format!(
+                            "{server} sent {to} a snapshot in term {term}, which it had not won."
+                        ),
+                        format!(
+                            "{server} should have sent nothing: only the leader sends snapshots."
+                        ),
+                    );
+                    tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
                 }
                 return;
             }

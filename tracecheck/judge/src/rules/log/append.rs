@@ -178,6 +178,33 @@ fn has_earlier_conflict(cx: &Context, server: Server) -> bool {
         && own_term != request.term_at(request.last())
 }
 
+/// Checks that a follower extends its log only with entries from the leader of its term.
+fn check_from_leader(cx: &Context, server: Server, entries: &[EntryId]) -> Option<Failure> {
+    let &EntryId(index, entry_term, _) = entries.last()?;
+    let (before, after) = (cx.state_before_step(server)?, cx.state(server)?);
+    let leads = before.role == Role::Leader || after.role == Role::Leader;
+    // Before its first message, a server may bootstrap its log.
+    let is_bootstrap = before.last_index == 0 && cx.server(server)?.last_recv.is_none();
+    if leads || is_bootstrap || index <= before.last_index {
+        return None;
+    }
+
+    let term = after.term;
+    let updates = cx.replica(server)?.leader_updates;
+    let is_sent = (updates.term == term && index <= updates.verified)
+        || cx.open_requests(server, term).any(|request| index <= request.last());
+    if is_sent {
+        return None;
+    }
+    Some(Failure::new(
+        format!(
+            "{server} appended entry {index} of term {entry_term}, but was not the leader, and no \
+             request of its current term {term} had that entry."
+        ),
+        format!("{server} should have appended only entries from the leader of term {term}."),
+    ))
+}
+
 impl Rule for ReplacesOnConflict {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let (Some(server), Event::LogWrite { from, entries, .. }) =
@@ -186,6 +213,11 @@ impl Rule for ReplacesOnConflict {
             return;
         };
 
+        if cx.properties().marks_steps
+            && let Some(failure) = check_from_leader(cx, server, entries)
+        {
+            return tally.fail(failure.shown_by(record.at, "the write"));
+        }
         let Some(replaced) = replaced_entries(cx, server, record) else { return };
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
 

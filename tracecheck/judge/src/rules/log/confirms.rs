@@ -1,6 +1,6 @@
 //! A follower acknowledges only entries that it has (L2).
 
-use crate::context::{Context, EntryLookup, MAX_SENT_PER_LINK, Request, RequestLookup};
+use crate::context::{Context, EntryLookup, Log, MAX_SENT_PER_LINK, Request, RequestLookup};
 use crate::needs::Need::If;
 use crate::needs::{LOGS, Occasion, REQUESTS, STATES, SYNCS};
 use crate::pairing::{Answer, Delivery};
@@ -99,14 +99,19 @@ impl Acknowledgement<'_> {
     fn judge_reply(&self, cx: &Context, tally: &mut Tally) {
         let Acknowledgement { server, to, term, matched, record } = *self;
         let delivery = cx.answer.map(|answer| answer.delivery);
-        let is_confirmed = delivery.is_some_and(|delivery| {
-            let is_for_leader = delivery.from == to && delivery.term >= term;
-            is_for_leader && delivery.decision.is_some_and(|decision| decision.index >= matched)
-        });
+        let confirmed =
+            |delivery: &Delivery| match (delivery.decision, cx.contents(server, delivery)) {
+                (Some(decision), _) => decision.index,
+                // Its AppendConfirm may follow.
+                (None, RequestLookup::Request(request)) => request.last(),
+                (None, _) => 0,
+            };
+        let is_confirmed = delivery
+            .is_some_and(|it| it.from == to && it.term >= term && confirmed(&it) >= matched);
         if is_confirmed || cx.may_confirm_committed(record, matched) {
             return;
         }
-        // The AppendConfirm may follow in this step, or the follower may repeat what it knows.
+        // The follower may repeat what it knows.
         if cx.has_verified(server, term, matched) {
             return;
         }
@@ -117,7 +122,7 @@ impl Acknowledgement<'_> {
         self.report(cx, failure, tally);
     }
 
-    /// Checks that a snapshot is acknowledged only to the leader that sent it.
+    /// Checks that a snapshot is acknowledged only to the leader that sent it, once it is stored.
     fn judge_install(&self, cx: &Context, tally: &mut Tally) {
         let Acknowledgement { server, to, term, .. } = *self;
         let Some(Answer { delivery, is_certain: true }) = cx.answer else { return };
@@ -126,6 +131,13 @@ impl Acknowledgement<'_> {
         if delivery.from != to || (delivery.term < term && !is_stale) {
             let failure = self.other_leader_failure(&delivery);
             self.report(cx, failure.shown_by(delivery.at, "the snapshot arrives"), tally);
+        } else if let Some(end) = cx.log(server).map(Log::last).filter(|end| *end < self.matched)
+            && cx.properties().marks_steps
+        {
+            // The entries in a snapshot are committed, so no commit depends on this reply.
+            let expected = format!("{server} should have stored the snapshot first.");
+            let failure = self.failure(&format!("but its own log ended at entry {end}"), expected);
+            self.report(cx, failure.convention(), tally);
         }
     }
 
