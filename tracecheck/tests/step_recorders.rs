@@ -30,9 +30,8 @@ pub(crate) fn the_example_in_the_book_passes() {
     let run = |edit| check(&files, &["python3", "main.py"], "election", edit);
     let CliOutput { code, out, err } = run(NO_EDIT);
     assert_eq!(code, 0, "{out}{err}");
-    assert!(
-        run(("1, ok=True", "1, ok=False")).out.contains("s0 declared itself the winner of term 1")
-    );
+    let CliOutput { out, .. } = run((r#"b.update(log=[(1, "x = 1")])"#, "b.update(log=[(1, 2)])"));
+    assert!(out.contains("L5: Entry 1 of term 1 has one operation on s0"), "{out}");
 }
 
 /// The programs replicate from several threads, send a snapshot, and restart.
