@@ -54,7 +54,8 @@ impl Deriver<'_> {
         }
 
         // A service starts from the stored snapshot, whether Raft passes it or it reads it itself.
-        if let Some(snapshot) = snapshot.filter(|_| self.shared.shows_loads) {
+        let is_listed = self.step.applied().iter().any(|applied| applied.snapshot.is_some());
+        if let Some(snapshot) = snapshot.filter(|_| self.shared.shows_loads && !is_listed) {
             self.load(snapshot);
         }
     }
