@@ -58,6 +58,13 @@ pub enum Command {
                             run."
     )]
     Apart(ApartArguments),
+    /// Write runs of Raft's mutants and variants as steps, and check that `tracecheck` finds the
+    /// same runs unsafe.
+    #[command(
+        after_help = "Example:\n  cargo kit steps --only 15 --only small-chunks\n\nExit codes: 0 \
+                      all verdicts agree; 1 some do not; 2 the command could not run."
+    )]
+    Steps(StepsArguments),
     /// Update the generated tables and command output in the books, or check that they are up to
     /// date.
     Book(BookArguments),
@@ -199,6 +206,26 @@ pub struct ApartArguments {
     /// Compare N failing and N passing scenarios of the parts that each one changes.
     #[arg(long, value_name = "N", default_value = "2")]
     pub sample: usize,
+    /// Number of mutants and variants to run in parallel [default: one per processor].
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
+    pub jobs: Option<NonZeroUsize>,
+}
+
+/// Options of `steps`.
+#[derive(Debug, Args)]
+pub struct StepsArguments {
+    /// Run only this mutant or variant, given by number or full name. Can be repeated.
+    #[arg(long, value_name = "ID")]
+    pub only: Vec<String>,
+    /// Use this seed.
+    #[arg(long, value_name = "SEED", default_value = "0")]
+    pub seed: u64,
+    /// Compare N runs that break a rule, and N others, of each mutant and variant.
+    #[arg(long, value_name = "N", default_value = "10")]
+    pub sample: usize,
+    /// Keep each compared run in this directory, as events and as steps.
+    #[arg(long, value_name = "DIR")]
+    pub trace_dir: Option<PathBuf>,
     /// Number of mutants and variants to run in parallel [default: one per processor].
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,

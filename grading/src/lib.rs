@@ -32,6 +32,7 @@ pub mod parallel;
 pub mod reports;
 pub mod results;
 pub mod shrink;
+pub mod steps;
 pub mod store;
 pub mod update_status;
 pub mod variants;

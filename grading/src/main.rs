@@ -13,6 +13,7 @@ fn main() -> ExitCode {
         Command::Generated(arguments) => generated::main(&arguments),
         Command::Variants(arguments) => variants::main(&arguments),
         Command::Apart(arguments) => grading::apart::main(&arguments),
+        Command::Steps(arguments) => grading::steps::main(&arguments),
         Command::Explore(arguments) => explore::main(&arguments),
         Command::StoreMutants(arguments) => store::main(&arguments),
         Command::Demos(arguments) => demos::main(&arguments),

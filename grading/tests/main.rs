@@ -11,6 +11,7 @@ mod modules;
 mod page;
 mod reports;
 mod source_check;
+mod steps;
 mod tidy;
 
 use grading::corpus::Mutant;
