@@ -25,6 +25,7 @@
 
 mod deprecated;
 mod judge_text;
+mod location;
 mod other_formats;
 mod steps;
 mod stopwatch;

@@ -1,7 +1,12 @@
-//! Recognizes files that are not traces, so that an error can say what to do with them instead.
+//! Recognizes files that are not traces of events, so that another reader can take them, or an error
+//! can say what to do with them instead.
 
 use crate::escape_control;
+use crate::text::Text;
+use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::Value;
+use std::fmt;
+use std::io::BufRead;
 
 /// The maximum number of characters that a message quotes from a line.
 const MAX_QUOTED: usize = 40;
@@ -128,4 +133,40 @@ pub(crate) fn time_unit(t_ns: u64) -> Option<String> {
          multiply the times by {}",
         1_000_000_000 / per_second
     ))
+}
+
+/// Whether the input starts like a step, even a malformed one. Consumes nothing.
+pub fn has_steps(input: &mut dyn BufRead) -> bool {
+    let Ok(start) = input.fill_buf() else { return false };
+    let mut lines = Text::new(start).split(b'\n').map_while(Result::ok);
+    let Some(line) = lines.find(|line| !line.trim_ascii().is_empty()) else {
+        return false;
+    };
+
+    // The line may be longer than the buffer, so use the fields up to any error.
+    let mut fields = Vec::new();
+    let _ = serde_json::Deserializer::from_slice(&line).deserialize_map(FieldNames(&mut fields));
+    let has = |name: &str| fields.iter().any(|field| field == name);
+    let has_own_field = ["step", "writes", "sent", "applied"].into_iter().any(has);
+    (has_own_field || (has("server") && has("state")))
+        && !["schema", "node", "process", "TracerIdentity"].into_iter().any(has)
+}
+
+/// Collects the names of an object's fields.
+struct FieldNames<'a>(&'a mut Vec<String>);
+
+impl<'de> Visitor<'de> for FieldNames<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        while let Some(name) = map.next_key()? {
+            self.0.push(name);
+            map.next_value::<IgnoredAny>()?;
+        }
+        Ok(())
+    }
 }

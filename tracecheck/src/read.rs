@@ -8,7 +8,7 @@
 
 use crate::text::{NOT_TEXT, Text};
 use crate::tracing_log::{self, Conversion, Entry};
-use crate::{RuleInfo, escape_control, is_from_real_cluster, other_formats, steps, waivers};
+use crate::{RuleInfo, escape_control, is_from_real_cluster, other_formats, waivers};
 use std::io::{BufRead, Read};
 use tracecheck_schema::{Action, Header, Line, LineError, Record, SCHEMA};
 use tracecheck_schema::{read_declared_events, read_line};
@@ -174,7 +174,7 @@ impl<R: BufRead> Reader<R> {
         if let Some(reason) = input.fill_buf().ok().and_then(other_formats::archive) {
             return Err(ReadError::unsupported(reason));
         }
-        if steps::has_steps(&mut input) {
+        if other_formats::has_steps(&mut input) {
             return Err(ReadError::unsupported(
                 "it has the steps of a Raft, which show no clients; pass it to `tracecheck check`",
             ));

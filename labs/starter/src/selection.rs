@@ -25,6 +25,8 @@ const COURSE_ONLY_PATHS: [&str; 13] = [
 ];
 /// The packages among the kit's own tests that students run, as `cargo labs chaos`.
 const CHAOS_DIRS: [&str; 2] = ["kvserver/tests/chaos/", "kvserver/tests/workload/"];
+/// The only examples that students get, because the book tells them to copy these files.
+const RECORDER_DIRS: [&str; 2] = ["tracecheck/examples/go/", "tracecheck/examples/python/"];
 /// The production store, with its programs, tests and pages. A course can leave it out.
 const STORE_PATHS: [&str; 14] = [
     "kvclient/cluster/",
@@ -77,6 +79,9 @@ pub(crate) fn select(kit: &Files, has_store: bool) -> Files {
 fn is_selected(path: &str, packages: &[&str], has_store: bool) -> bool {
     if !has_store && STORE_PATHS.iter().any(|prefix| path.starts_with(prefix)) {
         return false;
+    }
+    if RECORDER_DIRS.iter().any(|folder| path.starts_with(folder)) {
+        return true;
     }
     if let Some(relative_path) = CHAOS_DIRS.iter().find_map(|folder| path.strip_prefix(folder)) {
         return !is_for_developers(relative_path);

@@ -9,6 +9,7 @@ use super::Status;
 use super::input;
 use super::source::Source;
 use super::step_files::StepFiles;
+use crate::location::location;
 use crate::read::{Problem, ReadError, TRACING_KIT, describe_kill};
 use crate::schema::{Action, Header, Node, Record, Server, Stamp, server_names};
 use crate::sequence::Sequencer;
@@ -16,28 +17,11 @@ use crate::{RuleInfo, is_from_real_cluster, other_formats, waivers};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{BufRead, Cursor};
 
-pub use crate::steps::has_steps;
-
-/// The location of a record: the file number in the high bits, the line number in the low bits.
-pub type Location = u64;
-
-/// The number of bits used for the line number.
-const LINE_BITS: u32 = 40;
+pub use crate::location::{Location, split_location};
+pub use crate::other_formats::has_steps;
 
 fn locate(source: &Source, line: u64) -> Location {
     location(source.number, line)
-}
-
-pub(crate) fn location(file: u64, line: u64) -> Location {
-    file << LINE_BITS | line
-}
-
-/// Splits a location into its file number (zero-based) and line number (one-based).
-pub fn split_location(location: Location) -> (usize, u64) {
-    (
-        usize::try_from(location >> LINE_BITS).unwrap_or(usize::MAX),
-        location & ((1 << LINE_BITS) - 1),
-    )
 }
 
 /// How the next of several files to read from is chosen.

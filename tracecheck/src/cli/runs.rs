@@ -50,7 +50,8 @@ pub(super) fn group(arguments: &[String]) -> Vec<Run> {
 }
 
 pub(super) fn has_steps(path: &str) -> bool {
-    input::is_regular_file(path) && input::open(path).is_ok_and(|mut it| steps::has_steps(&mut it))
+    input::is_regular_file(path)
+        && input::open(path).is_ok_and(|mut it| other_formats::has_steps(&mut it))
 }
 
 /// Groups files of steps, which do not name their run. They are one run unless two begin with the

@@ -8,7 +8,7 @@ use super::StepError;
 use super::format::Step;
 use super::order::{Order, order};
 use super::run::Run;
-use crate::cli::files::Location;
+use crate::location::Location;
 use messages::Network;
 use roles::Campaign;
 use rustc_hash::FxHashMap;

@@ -1,12 +1,10 @@
-//! Recognizes a file of steps, and parses its lines.
+//! Parses the lines of a file of steps.
 
 use super::StepError;
 use super::format::{Name, Step};
-use crate::cli::files::{Location, location};
+use crate::location::{Location, location};
 use crate::read::{MAX_LINE_BYTES, Problem};
 use crate::text::Text;
-use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
-use std::fmt;
 use std::io::{BufRead, Read};
 
 /// The steps of a run's files, as they were read.
@@ -20,42 +18,6 @@ pub(crate) struct Lines {
 /// Identifies a step in its run.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StepId(Name, u32, u64);
-
-/// Whether the input starts like a step, even a malformed one. Consumes nothing.
-pub fn has_steps(input: &mut dyn BufRead) -> bool {
-    let Ok(start) = input.fill_buf() else { return false };
-    let mut lines = Text::new(start).split(b'\n').map_while(Result::ok);
-    let Some(line) = lines.find(|line| !line.trim_ascii().is_empty()) else {
-        return false;
-    };
-
-    // The line may be longer than the buffer, so use the fields up to any error.
-    let mut fields = Vec::new();
-    let _ = serde_json::Deserializer::from_slice(&line).deserialize_map(FieldNames(&mut fields));
-    let has = |name: &str| fields.iter().any(|field| field == name);
-    let has_own_field = ["step", "writes", "sent", "applied"].into_iter().any(has);
-    (has_own_field || (has("server") && has("state")))
-        && !["schema", "node", "process", "TracerIdentity"].into_iter().any(has)
-}
-
-/// Collects the names of an object's fields.
-struct FieldNames<'a>(&'a mut Vec<String>);
-
-impl<'de> Visitor<'de> for FieldNames<'_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        while let Some(name) = map.next_key()? {
-            self.0.push(name);
-            map.next_value::<IgnoredAny>()?;
-        }
-        Ok(())
-    }
-}
 
 /// Returns the ID of a file's first step, if that can be read.
 pub(crate) fn first_step(input: impl BufRead) -> Option<StepId> {

@@ -14,11 +14,10 @@ mod order;
 mod run;
 
 pub(crate) use derive::Events;
-pub use lines::has_steps;
 pub(crate) use lines::{first_step, read};
 pub(crate) use run::Run;
 
-use crate::cli::files::Location;
+use crate::location::Location;
 
 /// Why a step cannot be read, or contradicts another.
 #[derive(Debug, thiserror::Error)]

@@ -7,7 +7,7 @@
 use super::StepError;
 use super::format::{Id, Name, Step};
 use super::run::Run;
-use crate::cli::files::Location;
+use crate::location::Location;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::VecDeque;
 use tracecheck_schema::{Durability, Index, Role, Term};

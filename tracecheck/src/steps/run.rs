@@ -5,7 +5,7 @@
 use super::StepError;
 use super::format::{Applied, Config, Id, Message, MessageType, Name, Step, Write};
 use super::lines::Lines;
-use crate::cli::files::Location;
+use crate::location::Location;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
 use tracecheck_schema::{Durability, Server};

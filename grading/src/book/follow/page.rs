@@ -13,8 +13,8 @@
 use anyhow::{bail, ensure};
 
 /// The languages of blocks that contain no commands.
-const OTHER_LANGUAGES: [&str; 9] =
-    ["csv", "diff", "json", "markdown", "python", "rust", "text", "toml", "yaml"];
+const OTHER_LANGUAGES: [&str; 10] =
+    ["csv", "diff", "go", "json", "markdown", "python", "rust", "text", "toml", "yaml"];
 
 /// An instruction on a page.
 #[derive(Debug, PartialEq, Eq)]
