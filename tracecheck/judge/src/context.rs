@@ -17,23 +17,22 @@ mod disk;
 mod links;
 mod log;
 mod members;
-mod per_server;
 mod replica;
 mod requests;
 mod server;
 pub mod shards;
 
+pub(crate) use crate::per_server::PerServer;
 pub use clients::op_of;
 pub(crate) use clients::{
     Clients, ExecutedEntry, LastOperation, RecordedResponse, is_client, restores_older_log,
 };
 pub(crate) use commits::Commit;
 pub(crate) use disk::{Image, OldDisk, TermAndVote, Write, WriteOrder, splits};
-pub(crate) use links::{MAX_SENT_PER_LINK, Request, RequestLookup};
+pub(crate) use links::{Request, RequestLookup};
 pub(crate) use log::NO_OP;
 pub use log::{EntryLookup, Log, Slot};
 pub(crate) use members::Members;
-pub(crate) use per_server::PerServer;
 pub(crate) use replica::{ReplacedEntries, Replica};
 pub(crate) use server::{DiskState, RecordedState, ServerView, Step, Trigger};
 

@@ -15,6 +15,7 @@ mod findings;
 mod judge;
 mod needs;
 mod offline;
+mod per_server;
 mod properties;
 mod quorum;
 mod rule;

@@ -6,9 +6,13 @@
 //! it is paired with a delivery that fits its contents. If several fit and could differ, the pair is
 //! not [certain](Answer::is_certain), and proves nothing.
 
-use crate::context::{MAX_SENT_PER_LINK, PerServer};
+use crate::per_server::PerServer;
 use std::collections::VecDeque;
 use tracecheck_schema::{Event, Index, Kind, Record, Says, Server, Stamp, Term};
+
+/// The maximum number of sent messages retained per pair of servers. The adversary holds a message
+/// back for seconds, in which a leader with a wide window sends thousands of others.
+pub(crate) const MAX_SENT_PER_LINK: usize = 32_768;
 
 /// The requests that have no reply yet.
 #[derive(Clone, Debug, Default)]

@@ -5,14 +5,11 @@
 //! that server. The Recv record names the Send as its cause.
 
 use super::log::{Log, last_of_each_term};
-use super::per_server::PerServer;
 use crate::order::partition_point_near_end;
+use crate::pairing::MAX_SENT_PER_LINK;
+use crate::per_server::PerServer;
 use std::collections::VecDeque;
 use tracecheck_schema::{EntryId, Index, Server, Stamp, Term};
-
-/// The maximum number of sent messages retained per pair of servers. The adversary holds a message
-/// back for seconds, in which a leader with a wide window sends thousands of others.
-pub(crate) const MAX_SENT_PER_LINK: usize = 32_768;
 
 /// The contents of an AppendEntries.
 #[derive(Clone, Debug, PartialEq, Eq)]

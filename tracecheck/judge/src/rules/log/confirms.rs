@@ -1,8 +1,9 @@
 //! A follower acknowledges only entries that it has (L2).
 
-use crate::context::{Context, EntryLookup, Log, MAX_SENT_PER_LINK, Request, RequestLookup};
+use crate::context::{Context, EntryLookup, Log, Request, RequestLookup};
 use crate::needs::Need::If;
 use crate::needs::{LOGS, Occasion, REQUESTS, STATES, SYNCS};
+use crate::pairing::MAX_SENT_PER_LINK;
 use crate::pairing::{Answer, Delivery};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Index, Kind, Record, Server, Stamp, Term};
