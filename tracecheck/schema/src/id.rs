@@ -93,8 +93,8 @@ impl FromStr for Node {
     type Err = ParseNodeError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if let Some(server) = server_names::find(text) {
-            return Ok(Node::Server(server));
+        if let Some(number) = server_names::find(text) {
+            return Ok(Node::Server(Server(number)));
         }
         let parse_number = |digits: &str| -> Option<u32> {
             let canonical = !digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit());

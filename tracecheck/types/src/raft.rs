@@ -84,8 +84,8 @@ impl FromStr for Server {
     type Err = ParseServerError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if let Some(server) = server_names::find(text) {
-            return Ok(server);
+        if let Some(number) = server_names::find(text) {
+            return Ok(Server(number));
         }
         let digits = text.strip_prefix('s').filter(|digits| {
             !digits.starts_with('0') && digits.bytes().all(|digit| digit.is_ascii_digit())
@@ -97,7 +97,7 @@ impl FromStr for Server {
 
 impl fmt::Display for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match server_names::of(*self) {
+        match server_names::of(self.0) {
             Some(name) => f.write_str(&name),
             None => write!(f, "s{}", self.0),
         }
