@@ -20,7 +20,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 /// # Errors
 /// Returns an error if the socket has been closed.
 pub fn configure(socket: &TcpStream) -> io::Result<()> {
-    // With the usual 9 probes, the connection ends after two minutes of silence.
+    // Keepalive pauses while data is unacknowledged, and Linux resends that for 15 minutes. This
+    // limit applies to both, so data that is sent just before the last probe doubles it at most.
+    #[cfg(target_os = "linux")]
+    SockRef::from(socket).set_tcp_user_timeout(Some(Duration::from_secs(50)))?;
+
+    // Elsewhere, the usual 9 probes end the connection after two minutes of silence.
     let keepalive = TcpKeepalive::new()
         .with_time(Duration::from_secs(30))
         .with_interval(Duration::from_secs(10));

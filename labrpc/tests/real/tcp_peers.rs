@@ -152,3 +152,18 @@ fn pipelined_calls_pause_while_their_replies_are_not_read() {
         consume_permits(&server.started, 1).await;
     });
 }
+
+/// A peer may vanish, and be sent data just before keepalive would have given up on it.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_vanished_peer_is_dropped_within_two_minutes_even_with_unacknowledged_data() {
+    let runtime = real_tokio::runtime::Builder::new_current_thread().enable_io().build();
+    runtime.expect("the runtime starts").block_on(async {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+        let address = listener.local_addr().expect("it is bound");
+        let socket = TcpStream::connect(address).await.expect("it is listening");
+        labrpc::tcp::configure(&socket).expect("the socket is open");
+        let limit = socket2::SockRef::from(&socket).tcp_user_timeout().expect("the socket is open");
+        assert!(limit.is_some_and(|limit| 2 * limit.as_secs() < 120), "{limit:?}");
+    });
+}
