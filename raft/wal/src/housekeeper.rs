@@ -101,9 +101,16 @@ impl Housekeeper {
             self.kept = snapshots;
         }
         // Delete old files first, because the new segment may need their space.
-        let deleted = self.delete_obsolete();
+        let was_short = self.space_gauge.is_short();
+        let mut deleted = self.delete_obsolete();
         let prepared = self.prepare();
         self.measure_space()?;
+
+        // A shortage makes the server take a snapshot, so make room before the next round.
+        if !was_short && self.space_gauge.is_short() {
+            deleted = self.delete_obsolete();
+            self.measure_space()?;
+        }
         deleted.and(prepared)
     }
 
