@@ -4,6 +4,7 @@ use crate::Failure;
 use crate::log::print_line;
 use crate::settings::Settings;
 use kv_cluster::backup;
+use kv_cluster::protocol::MAX_REQUEST_BYTES;
 use kv_node::etcd::{EtcdSnapshot, is_etcd_snapshot};
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek};
@@ -76,6 +77,13 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
         eprintln!(
             "warning: the file has no checksum. If it was copied from etcd's data directory, it \
              may lack the latest writes; `etcdctl snapshot save` includes them"
+        );
+    }
+    for key in &snapshot.oversized_keys {
+        eprintln!(
+            "warning: the value of `{}` is too large to be written again: a request is limited to \
+             {MAX_REQUEST_BYTES} bytes. It can be read and deleted; to update it, split or shrink it",
+            String::from_utf8_lossy(key).escape_debug()
         );
     }
     Ok(Box::new(Cursor::new(snapshot.backup)))

@@ -3,8 +3,10 @@
 use super::bolt::{Database, has_magic};
 use super::users;
 use crate::etcd::messages::{KeyValue, Lease};
-use crate::replication::{Log, StoreMachine, save};
+use crate::replication::{Entry, Log, StoreMachine, save};
+use kv_cluster::protocol::MAX_REQUEST_BYTES;
 use kv_store::{Bytes, DEFAULT_HISTORY_BYTES, Head, KeyHistory, Revision, StoreBuilder, Version};
+use kv_store::{Command, Operation, Put};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::io;
@@ -25,6 +27,8 @@ pub struct EtcdSnapshot {
     pub backup: Vec<u8>,
     /// Whether the file ends with a checksum. If not, it was copied from a data directory.
     pub has_checksum: bool,
+    /// The keys whose current values no request can write again. etcd's limit can be raised.
+    pub oversized_keys: Vec<Bytes>,
 }
 
 /// Whether a file with these first 20 bytes is an etcd snapshot.
@@ -60,7 +64,7 @@ impl EtcdSnapshot {
             ));
         }
 
-        let mut store = read_store(&database).ok_or_else(corruption_error)?;
+        let (mut store, oversized_keys) = read_store(&database).ok_or_else(corruption_error)?;
         if !bump_revision {
             store.set_metadata([(KEEP_REVISION.to_owned(), Bytes::default())].into());
         }
@@ -69,7 +73,7 @@ impl EtcdSnapshot {
         let mut backup = Vec::new();
         // This also drops the versions of a compaction that etcd had not finished.
         save(&mut Log { machine, executed: Default::default(), applied: (0, 0) }, &mut backup)?;
-        Ok(EtcdSnapshot { backup, has_checksum })
+        Ok(EtcdSnapshot { backup, has_checksum, oversized_keys })
     }
 }
 
@@ -93,9 +97,9 @@ fn parse_revision_key(key: &[u8]) -> Option<RevisionKey> {
     Some(RevisionKey { revision, order, is_deletion: suffix == b"t" })
 }
 
-/// Reads the compacted revision, the leases, the keys and the users. Returns `None` if the database
-/// is corrupted.
-fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
+/// Reads the compacted revision, the leases, the keys and the users. Also lists the oversized keys.
+/// Returns `None` if the database is corrupted.
+fn read_store(database: &Database<'_>) -> Option<(StoreBuilder, Vec<Bytes>)> {
     let mut head = Head { revision: 1, compacted: 0, gaps: Vec::new(), leases: Vec::new() };
     for (name, value) in database.bucket("meta")? {
         if matches!(name, b"finishedCompactRev" | b"scheduledCompactRev") {
@@ -129,9 +133,44 @@ fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
         }
     }
 
+    let oversized = keys.iter().filter(|(key, versions)| is_oversized(key, versions));
+    let oversized_keys = oversized.map(|(key, _)| key.clone()).collect();
+
     head.revision = head.revision.max(head.compacted).max(1);
     let mut store = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     store.add(keys.into_iter().map(|(key, versions)| KeyHistory { key, versions }).collect());
     store.set_auth(users::read(database)?);
-    if store.is_consistent() { Some(store) } else { None }
+    if store.is_consistent() { Some((store, oversized_keys)) } else { None }
+}
+
+/// Whether a put of the key's current value would exceed the limit for a request.
+fn is_oversized(key: &Bytes, versions: &[Version]) -> bool {
+    let Some(Version { value, lease, .. }) = versions.last() else { return false };
+    let put = Put { key: key.clone(), value: value.clone(), lease: Some(*lease), previous: false };
+    let entry = Entry::Command(Command::Do(Operation::Put(put)));
+    value.is_some() && labrpc::encode(&entry).len() > MAX_REQUEST_BYTES
+}
+
+#[test]
+fn only_current_values_above_the_request_limit_are_oversized() {
+    let limit = MAX_REQUEST_BYTES;
+    let puts = [("fits", limit - 50), ("large", limit - 6), ("shrunk", limit), ("shrunk", 1)];
+    let mut entries = Vec::new();
+    for (revision, (key, length)) in (2_i64..).zip(puts) {
+        let created = revision.min(4);
+        let pair = KeyValue {
+            key: key.into(),
+            value: vec![0; length].into(),
+            create_revision: created,
+            mod_revision: revision,
+            version: revision - created + 1,
+            lease: 0,
+        };
+        entries.push(([&revision.to_be_bytes()[..], b"_", &[0; 8]].concat(), pair.encode_to_vec()));
+    }
+
+    let writer = super::bolt::Writer::new(vec![("key", entries.into_iter().collect())]);
+    let file = writer.into_chunks().collect::<Vec<_>>().concat();
+    let snapshot = EtcdSnapshot::read(&file, false).expect("the snapshot is valid");
+    assert_eq!(snapshot.oversized_keys, [Bytes::from("large")]);
 }
