@@ -43,6 +43,11 @@ pub trait System {
 
     /// Waits as long as work on another thread might take.
     fn wait_for_thread(&self) -> LocalBoxFuture<'static, ()>;
+
+    /// Waits as long as a fault delays a sync of the node's disk.
+    fn wait_for_disk(&self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
 }
 
 thread_local! {
@@ -63,6 +68,13 @@ pub fn unix_time() -> Duration {
     match simulated() {
         Some(system) => system.unix_time(),
         None => UNIX_EPOCH.elapsed().unwrap_or_default(),
+    }
+}
+
+/// Waits while a simulated disk is slow. Intended for tasks that do a thread's work in a simulation.
+pub async fn wait_for_disk() {
+    if let Some(system) = simulated() {
+        system.wait_for_disk().await;
     }
 }
 
@@ -88,6 +100,8 @@ fn run_boxed(
         match simulated() {
             Some(system) => {
                 system.wait_for_thread().await;
+                // Nearly all blocking work uses the disk.
+                system.wait_for_disk().await;
                 Ok(work())
             }
             None => tokio::task::spawn_blocking(work).await.map_err(io::Error::other),

@@ -87,8 +87,11 @@ pub(crate) async fn call(
     match result {
         Ok((cause, response)) => {
             let req = Req::from_rpc(rpc);
-            let rep = Some(Rep::from_rpc(response));
-            shared.push(InboxItem::Reply { from, req, rep, cause, late });
+            let rep = Rep::from_rpc(response);
+            if let Some(round_trip) = round_trip {
+                shared.vote_time.record(&rep, &shared.state.get(), round_trip, sent + round_trip);
+            }
+            shared.push(InboxItem::Reply { from, req, rep: Some(rep), cause, late });
         }
         // A late call was already reported as failed when it timed out. Only replication messages
         // are reported as failed at all.

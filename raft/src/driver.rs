@@ -6,12 +6,13 @@
 //! while a sync is in progress.
 //!
 //! The core makes Raft's decisions. The driver only fires the election timer early when the
-//! leader's connection is lost, and lowers a read index to that of the last command.
+//! leader's connection is lost, allows for [`slow_disks`], and lowers a read index to that of the
+//! last command.
 
 use crate::call::{Peer, acknowledged_index, call, without_payload};
 use crate::core::{
-    Call, Durability, Durable, Effect, Index, Input, Log, Membership, Ms, Req, Saved, Server, Snap,
-    Term, Timer, reserved,
+    Call, Durability, Durable, Effect, Hard, Index, Input, Log, Membership, Ms, Req, Saved, Server,
+    Snap, Term, Timer, reserved,
 };
 use crate::group_commit::GroupCommit;
 use crate::isolated_core::{AnyCore, StartedCore};
@@ -20,6 +21,7 @@ use crate::release::Release;
 use crate::rpc::RaftEnd;
 use crate::sanity::{self, Invariants};
 use crate::shared::{Batching, Caller, Changer, InboxItem, Proposer, Reader, Shared};
+use crate::slow_disks;
 use crate::storage::Store;
 use labrpc::schema::Stamp;
 use labrpc::{Host, LocalBoxFuture};
@@ -86,6 +88,8 @@ struct OpenCall {
     from: Server,
     req: Req,
     caller: Caller,
+    /// Decided on arrival: without its entries, a request may look like a heartbeat.
+    reply_skips_log: bool,
 }
 
 /// The initial state of a server.
@@ -113,6 +117,9 @@ pub(crate) struct Driver {
     store: Box<dyn Store>,
     sync: Option<Sync>,
     unsynced: VecDeque<UnsyncedWrite>,
+    /// The term and vote on the disk.
+    durable_hard: Hard,
+    allows_for_slow_disks: bool,
     calls: BTreeMap<Call, OpenCall>,
     proposals: BTreeMap<u64, Proposer>,
     /// The proposals that wait to be passed to the core together.
@@ -162,6 +169,8 @@ impl Driver {
             release: Release::default(),
             timers: SortedMap::default(),
             alarm: None,
+            durable_hard: saved.hard,
+            allows_for_slow_disks: store.sync_time().is_some(),
             store,
             sync: None,
             unsynced: VecDeque::new(),
@@ -227,7 +236,8 @@ impl Driver {
                     } else {
                         without_payload(&req)
                     };
-                    self.calls.insert(id, OpenCall { from, req: request, caller });
+                    let reply_skips_log = slow_disks::reply_skips_log(&req);
+                    self.calls.insert(id, OpenCall { from, req: request, caller, reply_skips_log });
                     self.step(Input::Request { from, call: id, req }, cause);
                 }
                 InboxItem::Reply { from, req, rep, cause, late } => {
@@ -432,7 +442,9 @@ impl Driver {
                 self.timers.remove(&timer);
             }
             effect @ (Effect::Send { .. } | Effect::Reply { .. }) => {
-                if let Some(effect) = self.release.offer(effect) {
+                if self.may_send_early(&effect) {
+                    self.send(effect);
+                } else if let Some(effect) = self.release.offer(effect) {
                     self.send(effect);
                 }
             }
@@ -465,6 +477,22 @@ impl Driver {
         }
     }
 
+    /// Returns whether a message promises nothing but the term and the vote, and those are durable.
+    fn may_send_early(&self, effect: &Effect) -> bool {
+        if !self.allows_for_slow_disks {
+            return false;
+        }
+        let skips_log = match effect {
+            Effect::Send { req, .. } => slow_disks::request_skips_log(req),
+            Effect::Reply { call, .. } => {
+                self.calls.get(call).is_some_and(|open| open.reply_skips_log)
+            }
+            _ => false,
+        };
+        let state = self.shared.state.get();
+        skips_log && self.durable_hard == Hard { term: state.term, vote: state.voted_for }
+    }
+
     /// Sends a request or a reply and records it.
     fn send(&mut self, effect: Effect) {
         match effect {
@@ -476,7 +504,9 @@ impl Driver {
                 self.host.spawn(Box::pin(call));
             }
             Effect::Reply { call, rep } => {
-                let Some(OpenCall { from, req, caller }) = self.calls.remove(&call) else { return };
+                let Some(OpenCall { from, req, caller, .. }) = self.calls.remove(&call) else {
+                    return;
+                };
                 let stamp = self.host.recorder().record(reply_sent(from, &req, &rep), None, None);
                 // The caller may have stopped waiting.
                 let _ = caller.send((rep, stamp));
@@ -517,6 +547,7 @@ impl Driver {
         self.release.synced(upto);
 
         if let Some(durable) = durable {
+            self.durable_hard = durable.hard;
             self.host.recorder().record(synced(&durable), None, None);
             self.shared.live_bytes.set(self.store.live_bytes());
             self.shared.snapshot_index.set(durable.snap);
@@ -529,12 +560,25 @@ impl Driver {
         }
     }
 
+    /// Returns how much later a timer fires because disks are slow. That grows during a long sync.
+    fn extension(&self, timer: Timer, now: Duration) -> Duration {
+        if !self.allows_for_slow_disks
+            || !slow_disks::waits_for_syncs(timer, &self.shared.state.get())
+        {
+            return Duration::ZERO;
+        }
+        let own_time = self.store.sync_time().unwrap_or_default();
+        slow_disks::timer_extension(own_time.max(self.shared.vote_time.get(now)))
+    }
+
     /// Fires the earliest timer that is due, or waits for the next one. Returns whether there may
     /// be more to do immediately.
     fn fire_timers(&mut self, cx: &mut Context<'_>) -> bool {
         let now = self.host.now();
-        let earliest = self.timers.iter().min_by_key(|(_, deadline)| *deadline);
-        let Some(&(timer, next)) = earliest else { return false };
+        let timers =
+            self.timers.iter().map(|&(timer, due)| (timer, due + self.extension(timer, now)));
+        let earliest = timers.min_by_key(|(_, deadline)| *deadline);
+        let Some((timer, next)) = earliest else { return false };
         if next <= now {
             self.timers.remove(&timer);
             self.step(Input::Timer(timer), None);

@@ -19,7 +19,7 @@
 //!
 //! Invariants
 //! - A message is sent only after all writes that its server emitted before it are durable
-//!   ([`release`]).
+//!   ([`release`]). On real servers, one that promises only a term waits only for that term.
 //! - Every trace event is derived from a step of the core, in one place ([`observe`]).
 //!
 //! This crate gets time and random numbers only from its host. It does not depend on the service
@@ -49,6 +49,7 @@ pub mod release;
 mod rpc;
 pub mod sanity;
 mod shared;
+mod slow_disks;
 #[doc(hidden)]
 pub mod stepping;
 pub mod storage;

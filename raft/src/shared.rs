@@ -5,6 +5,7 @@
 
 use crate::core::{ChangeError, Index, Membership, NotLeader, Rep, Req, Server, State, Term};
 use crate::rpc::RaftEnd;
+use crate::slow_disks::VoteTime;
 use labrpc::schema::Stamp;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -74,6 +75,7 @@ pub(crate) struct Shared {
     pub(crate) snapshot_bytes: Cell<u64>,
     /// The servers that have sent messages since this server started.
     pub(crate) peer_info: RefCell<BTreeMap<Server, PeerInfo>>,
+    pub(crate) vote_time: VoteTime,
     /// Whether the server has caught up with the cluster since it started.
     pub(crate) joined: Cell<bool>,
     /// Whether each step is checked against the invariants of Raft.
@@ -94,6 +96,7 @@ impl Shared {
             snapshot_index: Cell::new(0),
             snapshot_bytes: Cell::new(0),
             peer_info: RefCell::default(),
+            vote_time: VoteTime::default(),
             joined: Cell::new(false),
             checks_invariants: Cell::new(false),
             state_changed: Notify::new(),

@@ -50,6 +50,12 @@ pub trait Store {
 
     /// Returns the size of the snapshot in bytes, or 0 without a snapshot.
     fn snapshot_bytes(&self) -> u64;
+
+    /// Returns how long a sync takes at present. If a store measures this, its server keeps in
+    /// contact with the others while it syncs, and gives elections the time that they need.
+    fn sync_time(&self) -> Option<std::time::Duration> {
+        None
+    }
 }
 
 /// A record in the journal.

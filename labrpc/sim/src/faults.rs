@@ -76,6 +76,18 @@ impl Sim {
         }
     }
 
+    /// Delays the syncs and the blocking work of a node that uses [`labrpc::system`], including those
+    /// in progress. The delay survives restarts, and 0 ends the fault. Returns false if the plan
+    /// leaves it out.
+    pub fn slow_down_disk(&self, node: Node, delay: std::time::Duration) -> bool {
+        let description = format!("{node} by {} ms", delay.as_millis());
+        let is_planned = delay.is_zero() || self.begin_fault("slow down the disk of", &description);
+        if is_planned {
+            self.world.machines.disk_delays.borrow_mut().insert(node, delay);
+        }
+        is_planned
+    }
+
     /// Counts a fault that the test injects itself, described as `verb description`. Returns
     /// false if the plan leaves it out.
     pub fn begin_fault(&self, verb: &str, description: &str) -> bool {

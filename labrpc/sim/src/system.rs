@@ -27,6 +27,8 @@ const SYN_TIMEOUT_NS: u64 = 1_000 * MS;
 const SLOW_JOBS_PER_MILLE: u16 = 100;
 const MAX_SLOW_JOB_NS: u64 = 100 * MS;
 const MAX_JOB_NS: u64 = MS;
+/// How soon a delayed sync notices that its disk has recovered.
+const DISK_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The port from which every connection comes. It is only reported, so it need not be unique.
 const CALLER_PORT: u16 = 50_000;
@@ -46,6 +48,8 @@ pub(crate) struct Machines {
     listeners: RefCell<SortedMap<SocketAddr, Listener>>,
     /// How many seconds each wall clock is ahead.
     pub(crate) clock_offsets: RefCell<SortedMap<Node, i64>>,
+    /// The additional time that a sync takes on each disk.
+    pub(crate) disk_delays: RefCell<SortedMap<Node, Duration>>,
 }
 
 impl Machines {
@@ -167,5 +171,20 @@ impl System for SimulatedSystem {
         let max_ns = if network.chance(SLOW_JOBS_PER_MILLE) { MAX_SLOW_JOB_NS } else { MAX_JOB_NS };
         let duration_ns = network.delay(&(1..=max_ns));
         Box::pin(network.clock.sleep_until(network.clock.now() + duration_ns))
+    }
+
+    fn wait_for_disk(&self) -> LocalBoxFuture<'static, ()> {
+        let system = self.clone();
+        let node = self.current().node;
+        Box::pin(async move {
+            let delays = &system.machines.disk_delays;
+            let delay = || delays.borrow().get(&node).copied().unwrap_or_default();
+            let mut waited = Duration::ZERO;
+            while waited < delay() {
+                let step = DISK_POLL_INTERVAL.min(delay() - waited);
+                system.wait(step.as_nanos() as u64).await;
+                waited += step;
+            }
+        })
     }
 }

@@ -72,6 +72,7 @@ async fn write_log(host: Rc<dyn Host>, tasks: Weak<Tasks>, has_request: Rc<Notif
     loop {
         let Some(current) = tasks.upgrade() else { return };
         let is_idle = current.requests.borrow().is_empty();
+        let needs_disk = !matches!(current.requests.borrow().front(), Some(Request::Committed(_)));
         let idle_timeout = current.log.borrow().idle_timeout();
         drop(current);
 
@@ -89,9 +90,13 @@ async fn write_log(host: Rc<dyn Host>, tasks: Weak<Tasks>, has_request: Rc<Notif
         let may_stall = host.draw(0..=STEPS_PER_STALL - 1) == 0;
         let max_us = if may_stall { MAX_STALL_US } else { MAX_STEP_US };
         host.sleep_until(host.now() + Duration::from_micros(host.draw(MIN_STEP_US..=max_us))).await;
+        if needs_disk {
+            labrpc::system::wait_for_disk().await;
+        }
 
+        // A request that has arrived meanwhile waits behind the marker, as it does on a thread.
         let Some(tasks) = tasks.upgrade() else { return };
-        let request = tasks.requests.borrow_mut().pop_front();
+        let request = if is_idle { None } else { tasks.requests.borrow_mut().pop_front() };
         match request {
             Some(request) => tasks.log.borrow_mut().handle(request),
             None => tasks.log.borrow_mut().on_idle_timeout(),

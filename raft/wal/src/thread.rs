@@ -109,7 +109,10 @@ impl LogThread {
     }
 
     pub(crate) fn on_idle_timeout(&mut self) {
-        self.health = self.write_marker();
+        // Syncs are enabled, so a plain batch is durable. `write_marker` would sync twice, while the
+        // next write waits.
+        self.health = self.writer.append(&mut vec![0; BATCH_HEADER_BYTES], self.committed);
+        self.needs_marker = false;
     }
 
     pub(crate) fn handle(&mut self, request: Request) {
