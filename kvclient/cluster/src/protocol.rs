@@ -339,6 +339,15 @@ impl Check {
     /// The name of the check that fails while the data has reached another voter's memory quota,
     /// even if that voter is down.
     pub const QUOTA: &str = "quota";
+    /// The name of the check that fails while a sync of the server's disk does not finish.
+    pub const SYNC: &str = "sync";
+
+    /// Returns the problem if it keeps the server from counting toward a majority. A missing leader
+    /// affects all servers, and low disk space only prevents a server from leading.
+    pub fn disabling_problem(&self) -> Option<&str> {
+        let is_warning = self.harmless || matches!(&*self.name, "leader" | "disk");
+        if is_warning { None } else { self.problem.as_deref() }
+    }
 
     /// Whether this check reports that writes are rejected because of any server's memory quota.
     pub fn is_quota_reached(&self) -> bool {

@@ -3,8 +3,22 @@
 //! It is not enough for a majority of the servers to be running. Two servers that reject each other
 //! cannot replicate to each other, and either of them may have to become the leader.
 
+use crate::protocol::{Check, Disk, NodeStatus};
 use raftlab_types::Server;
 use std::collections::BTreeSet;
+
+/// Returns why a server that has reported this status and these checks cannot count toward a
+/// majority. `kv status` and the leader's decisions share this verdict.
+pub fn server_problem(status: &NodeStatus, checks: &[Check]) -> Option<String> {
+    let server = status.server;
+    if let Some(problem) = checks.iter().find_map(Check::disabling_problem) {
+        return Some(format!("{server}: {problem}"));
+    }
+    if status.disk.free_bytes < Disk::MIN_FREE_BYTES {
+        return Some(format!("{server} is out of disk space"));
+    }
+    None
+}
 
 /// The healthy servers, and the pairs that reject each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use crate::show::{escape_line, report, table};
 use bytesize::ByteSize;
 use futures::future::join_all;
 use kv_cluster::NodeClient;
-use kv_cluster::protocol::{Check, Disk, NodeStatus};
-use kv_cluster::tolerance::ClusterHealth;
+use kv_cluster::protocol::{Check, NodeStatus};
+use kv_cluster::tolerance::{ClusterHealth, server_problem};
 use labrpc::context;
 use raftlab_types::{Role, Server};
 use serde::Serialize;
@@ -33,36 +33,6 @@ struct ServerReport {
     /// The results of its health checks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Check>,
-}
-
-impl ServerReport {
-    /// Returns the problems of this severity that the health checks have found.
-    fn problems(&self, severity: Severity) -> impl Iterator<Item = &String> {
-        self.checks
-            .iter()
-            .filter(move |check| Severity::of(check) == severity)
-            .filter_map(|check| check.problem.as_ref())
-    }
-}
-
-/// What a failed health check means for its server.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Severity {
-    /// The server still counts as available.
-    Warning,
-    Unavailable,
-}
-
-impl Severity {
-    fn of(check: &Check) -> Severity {
-        // A missing leader affects all servers, and low disk space only prevents a server from
-        // becoming the leader.
-        if check.harmless || matches!(&*check.name, "leader" | "disk") {
-            Severity::Warning
-        } else {
-            Severity::Unavailable
-        }
-    }
 }
 
 /// Timeout for the health checks that explain a failure.
@@ -207,7 +177,8 @@ fn problem_messages(report: &ServerReport) -> Vec<String> {
     {
         messages.push(error.clone());
     }
-    for problem in report.problems(Severity::Warning) {
+    let warnings = report.checks.iter().filter(|check| check.disabling_problem().is_none());
+    for problem in warnings.filter_map(|check| check.problem.as_ref()) {
         messages.push(format!("{}: {problem}", report.server));
     }
     messages
@@ -303,16 +274,12 @@ fn assess(report: &mut ServerReport, cluster: &str, leader: Option<&NodeStatus>)
 
     // If a server does not belong to a cluster yet, its own health checks best explain what it is
     // waiting for.
-    let severe_problem =
-        report.problems(Severity::Unavailable).next().map(|problem| format!("{server}: {problem}"));
+    let severe_problem = server_problem(status, &report.checks);
     report.error = if cluster.starts_with(&status.cluster) {
         severe_problem.or(connection_error)
     } else {
         connection_error.or(severe_problem)
     };
-    if report.error.is_none() && status.disk.free_bytes < Disk::MIN_FREE_BYTES {
-        report.error = Some(format!("{server} is not accepting entries because its disk is full"));
-    }
 }
 
 /// Returns why a server that responds is nevertheless unavailable to the cluster, or `None` if it

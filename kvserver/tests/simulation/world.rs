@@ -26,6 +26,9 @@ use tokio::time::{sleep, timeout};
 /// The number of machines that a trace can show.
 pub(crate) const MAX_MACHINES: u8 = 12;
 
+/// The delay of a disk that hangs.
+pub(crate) const HUNG: Duration = Duration::from_secs(3_600);
+
 /// Returns the address of a machine's server.
 pub(crate) fn address(machine: u8) -> String {
     format!("host{machine}:7001")
@@ -233,6 +236,11 @@ impl Machine {
     pub(crate) fn kill(&self) {
         self.phase.replace(Phase::Starting);
         self.sim.halt(self.node());
+    }
+
+    /// Makes every sync take this much longer. Returns false if shrinking has left out this fault.
+    pub(crate) fn delay_syncs(&self, delay: Duration) -> bool {
+        self.sim.slow_down_disk(self.node(), delay)
     }
 
     /// Makes the power fail at the n-th next change of the disk.

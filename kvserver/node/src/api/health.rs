@@ -111,6 +111,7 @@ impl Health {
         let engine = &self.router.engine;
         let memory_problem = engine.capacity.memory_problem(engine.data_bytes());
         let mut checks = vec![
+            check(Check::SYNC, engine.meter.syncs.problem()),
             check("cluster", self.membership_problem()),
             check("leader", self.leader_problem()),
             check("log", self.lag_problem()),
@@ -231,6 +232,11 @@ impl Health {
         let address_book = &self.peers.admission.address_book;
         // A server that is not a member yet does not need a leader.
         if raft.state().leader_id.is_some() || address_book.stage() != Stage::Member {
+            return None;
+        }
+
+        // A stalled server refuses heartbeats, which its own check reports.
+        if self.router.engine.meter.syncs.is_stalled() {
             return None;
         }
 

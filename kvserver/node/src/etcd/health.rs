@@ -93,6 +93,26 @@ impl ServerContext {
         self.replica().is_ok_and(|replica| replica.raft().state().leader_id.is_some())
     }
 
+    fn is_voter(&self) -> bool {
+        self.replica().is_ok_and(|replica| replica.raft().members().is_voter(self.me))
+    }
+
+    /// Returns etcd's words for a missing leader, unless the cause is this server's disk.
+    fn leaderless_reason(&self, etcd_text: &str) -> String {
+        let stall = self.session.node.router.engine.meter.syncs.problem();
+        stall.unwrap_or_else(|| etcd_text.to_owned())
+    }
+
+    /// Returns why this voter cannot count toward a majority. A read does not show that, because it
+    /// needs no disk. Learners have a check of their own.
+    fn disabling_problem(&self) -> Option<String> {
+        if !self.is_voter() {
+            return None;
+        }
+        let checks = self.session.node.health.checks();
+        checks.iter().find_map(|check| check.disabling_problem()).map(str::to_owned)
+    }
+
     /// Reports as JSON whether the cluster is accepting requests. With `serializable=true`, reports
     /// whether this server can serve reads from its local data; `exclude=NOSPACE` ignores that
     /// alarm.
@@ -105,7 +125,7 @@ impl ServerContext {
         } else if has_parameter("serializable", "true") {
             self.run_check(Check::SerializableRead).await
         } else if self.replica().is_ok() && !self.has_leader() {
-            Some("RAFT NO LEADER".to_owned())
+            Some(self.leaderless_reason("RAFT NO LEADER"))
         } else {
             self.run_check(Check::LinearizableRead).await
         };
@@ -147,16 +167,14 @@ impl ServerContext {
             // A health check must respond promptly instead of waiting to confirm that there is no
             // leader.
             Check::LinearizableRead if self.replica().is_ok() && !self.has_leader() => {
-                Some("etcdserver: no leader".to_owned())
+                Some(self.leaderless_reason("etcdserver: no leader"))
             }
-            Check::LinearizableRead => {
-                self.catch_up().await.err().map(|status| status.text.into_owned())
-            }
-            Check::NonLearner => {
-                let is_voter =
-                    self.replica().is_ok_and(|replica| replica.raft().members().is_voter(self.me));
-                if is_voter { None } else { Some("not supported for learner".to_owned()) }
-            }
+            Check::LinearizableRead => match self.catch_up().await {
+                Ok(()) => self.disabling_problem(),
+                Err(status) => Some(status.text.into_owned()),
+            },
+            Check::NonLearner if self.is_voter() => None,
+            Check::NonLearner => Some("not supported for learner".to_owned()),
             // A server that finds corrupted data stops, so one that responds has found none.
             Check::DataCorruption => None,
         }

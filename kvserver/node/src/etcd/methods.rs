@@ -12,18 +12,16 @@ use crate::etcd::lock::queue_keys;
 use crate::etcd::messages::LeaderRequest;
 use crate::etcd::status::{Code, Status};
 use crate::etcd::{lease, watch};
-use crate::replication::{Machine, Replica};
 use http::{HeaderMap, HeaderName};
 use kv_cluster::protocol::NodeError;
 use kv_http::metrics::{EtcdMetrics, MethodMetrics, RequestKind, RequestOutcome, Ticket};
 use kv_store::Requirement;
 use kv_store::auth::{Access, AuthError};
-use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::Instrument;
 
 /// The properties of a call.
@@ -31,7 +29,7 @@ use tracing::Instrument;
 pub(crate) struct Call<'a> {
     /// The service and the method, for example `etcdserverpb.KV/Range`.
     pub(crate) method: &'a str,
-    /// Whether the caller prefers an error to waiting for a leader.
+    /// Whether the caller prefers an error to waiting for longer than an election.
     pub(crate) needs_leader: bool,
     /// How long the caller waits.
     pub(crate) timeout: Option<Duration>,
@@ -61,9 +59,6 @@ pub(crate) fn parse_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Sta
     };
     Ok(Some(unit * count))
 }
-
-/// How long a stream that requires a leader stays open after the leader is lost.
-const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Records the end of a call when it is dropped, which may happen before the call returns.
 struct CallMetricsGuard<'a> {
@@ -113,21 +108,28 @@ async fn dispatch_with_limits(
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    if call.needs_leader {
-        require_leader(ctx).map_err(|error| refuse(ctx, call.method, error))?;
-    }
-    let has_many_requests = carries_many_requests(call.method);
-    let kind = if has_many_requests { None } else { request_kind(call.method) };
-    let mut ticket = kind.map(|kind| ctx.session.begin_request(kind));
-
     let time_limit = if ignores_deadline(call.method) { None } else { call.timeout };
-    let deadline = async {
+    let mut deadline = pin!(async {
         match time_limit {
             Some(Duration::ZERO) => {}
             Some(duration) => sleep(duration).await,
             None => pending().await,
         }
-    };
+        Status::new(Code::DeadlineExceeded, "context deadline exceeded")
+    });
+
+    if call.needs_leader {
+        let result = tokio::select! {
+            biased;
+            result = Box::pin(ctx.wait_for_leader()) => result,
+            error = &mut deadline => Err(error),
+        };
+        result.map_err(|error| refuse(ctx, call.method, error))?;
+    }
+
+    let has_many_requests = carries_many_requests(call.method);
+    let kind = if has_many_requests { None } else { request_kind(call.method) };
+    let mut ticket = kind.map(|kind| ctx.session.begin_request(kind));
 
     // Boxed, to keep unary calls small.
     let interruption = async { Box::pin(stream_interrupted(ctx, call)).await };
@@ -137,7 +139,7 @@ async fn dispatch_with_limits(
         let handler = pin!(dispatch(ctx, call.method, &mut ticket, requests, responses));
         tokio::select! {
             biased;
-            () = deadline => Err(Status::new(Code::DeadlineExceeded, "context deadline exceeded")),
+            error = deadline => Err(error),
             error = interruption, if is_streaming(call.method) => Err(error),
             result = handler => result,
         }
@@ -153,10 +155,6 @@ async fn dispatch_with_limits(
     result
 }
 
-fn require_leader(ctx: &ServerContext) -> Result<(), Status> {
-    ctx.replica()?.raft().state().leader_id.map(drop).ok_or_else(Status::no_leader)
-}
-
 /// Whether a method runs past its caller's deadline. Changes of membership and leadership must not
 /// stop halfway.
 fn ignores_deadline(method: &str) -> bool {
@@ -165,42 +163,11 @@ fn ignores_deadline(method: &str) -> bool {
 
 /// Completes when the caller of a stream should move to another server.
 async fn stream_interrupted(ctx: &ServerContext, call: &Call<'_>) -> Status {
-    let leader_loss = async {
-        match ctx.replica() {
-            Ok(replica) if call.needs_leader => leader_lost(replica).await,
-            _ => pending().await,
-        }
-    };
-
     tokio::select! {
         // etcd's clients then log in with the password that they have, and resume the stream.
         () = ctx.session.identity_lost() => Status::new(Code::Unavailable, "the caller's rights have changed. Open the stream again"),
-        () = leader_loss => Status::no_leader(),
+        error = ctx.leader_lost(), if call.needs_leader => error,
         () = ctx.wait_for_shutdown() => NodeError::Stopping.into(),
-    }
-}
-
-/// Completes when this server has had no leader for a while.
-async fn leader_lost<M: Machine>(replica: &Replica<M>) {
-    loop {
-        wait_for_leader_id(replica, Option::is_none).await;
-        if timeout(LEADER_TIMEOUT, wait_for_leader_id(replica, Option::is_some)).await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Waits until this server's view of the leader meets a condition.
-async fn wait_for_leader_id<M: Machine>(
-    replica: &Replica<M>,
-    condition: fn(&Option<Server>) -> bool,
-) {
-    loop {
-        let moved = replica.raft().moved();
-        if condition(&replica.raft().state().leader_id) {
-            return;
-        }
-        moved.await;
     }
 }
 

@@ -31,6 +31,7 @@ mod health;
 mod http1;
 mod json;
 mod kv;
+mod leader;
 mod lease;
 mod lock;
 mod maintenance;

@@ -130,6 +130,11 @@ pub(super) fn assemble(
         started_at: Instant::now(),
     });
 
+    let weak_health = Rc::downgrade(&health);
+    members.set_own_health(move || {
+        weak_health.upgrade().map(|health| (health.status(), health.checks()))
+    });
+
     let snapshot_requested = watch::Sender::new(false);
     let snapshotter = Snapshotter {
         host: host.clone(),
@@ -351,11 +356,15 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     }
     if settings.fsync {
         host.spawn(Box::pin(peers.clone().report_progress(engine.wal.clone())));
+        host.spawn(Box::pin(engine.meter.syncs.clone().probe_while_idle(address_book.dir.clone())));
+    }
+    for file in admission.files() {
+        host.spawn(Box::pin(file.clone().write_changes()));
     }
 
     // Monitor the server, exchange news with the others, and clean up.
     host.spawn(Box::pin(log_roles(engine.clone(), engine.meter.clone(), address_book.clone())));
-    host.spawn(Box::pin(members.clone().watch_space()));
+    host.spawn(Box::pin(members.clone().watch_disk()));
     host.spawn(Box::pin(router.clone().watch_quotas()));
     host.spawn(Box::pin(members.clone().watch_tolerance()));
     host.spawn(Box::pin(health.clone().log_problems()));

@@ -156,7 +156,9 @@ impl Process {
         }
 
         let dir = &admission.address_book.dir;
-        let recorded = admission.disks.save().and_then(|()| origin::record_clean_shutdown(dir));
+        admission.disks.save();
+        let written = admission.files().into_iter().try_for_each(|file| file.write_now());
+        let recorded = written.and_then(|()| origin::record_clean_shutdown(dir));
         if let Err(error) = recorded {
             tracing::warn!("cannot record the clean shutdown: {error}");
         }

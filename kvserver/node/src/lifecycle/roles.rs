@@ -1,5 +1,5 @@
 //! Follows Raft's state to log leader changes and count elections. It also tells the meter whether
-//! this server leads, and the address book whether it has been removed.
+//! this server leads or knows a leader, and the address book whether it has been removed.
 
 use crate::peers::address_book::AddressBook;
 use crate::requests::engine::Engine;
@@ -21,6 +21,7 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
         let leadership = (state.term, is_leader, state.leader_id);
 
         meter.is_leader.set(is_leader);
+        meter.set_has_leader(state.leader_id.is_some());
         address_book.update_removed(engine.raft());
 
         // Count each election of this server, and each new leader, once.

@@ -1,9 +1,10 @@
-//! Leadership transfer: on request, when the leader's disk is full, and before the leader stops.
+//! Leadership transfer: on request, when the leader's disk is full or has stalled, and before the
+//! leader stops.
 
-use crate::membership::members::{MAX_LAG, Members};
+use crate::membership::members::Members;
 use crate::peers::connections::is_forwarded;
 use futures::future::join_all;
-use kv_cluster::protocol::NodeError;
+use kv_cluster::protocol::{Check, NodeError};
 use labrpc::context;
 use raft::core::{ChangeError, Role, Server};
 use std::rc::Rc;
@@ -29,17 +30,11 @@ impl Members {
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
 
-        // Refuse a successor without disk space, unless this leader has none either.
         if let Some(to) = to
             && to != me
-            && !self.router.engine.wal.space().low
             && raft.state().role == Role::Leader
-            && self.has_space(to).await == Some(false)
         {
-            return Err(NodeError::Invalid(format!(
-                "{to}'s disk is nearly full, and a leader without free space rejects writes; free \
-                 up space on that server first"
-            )));
+            self.check_disk_of_successor(to).await?;
         }
 
         raft.transfer(to.or(self.successors().next())).await.map_err(|error| match error {
@@ -59,7 +54,8 @@ impl Members {
                 }
             }
         };
-        timeout(ELECTION_TIMEOUT, election).await.map_err(|_| NodeError::NoLeader)
+        let limit = ELECTION_TIMEOUT + self.router.engine.meter.syncs.allowance();
+        timeout(limit, election).await.map_err(|_| NodeError::NoLeader)
     }
 
     /// Returns the other voters, starting with the most complete log. Among equals, the last one to
@@ -72,41 +68,58 @@ impl Members {
         voters.into_iter().rev().map(|(server, _)| server)
     }
 
-    /// Whether another server has disk space for writes; `None` if it does not respond.
-    async fn has_space(&self, server: Server) -> Option<bool> {
-        Some(!self.peers.status(server).await?.disk.nearly_full)
+    /// Refuses a successor whose disk has stalled, or is nearly full while this leader's is not.
+    async fn check_disk_of_successor(&self, to: Server) -> Result<(), NodeError> {
+        let Some((status, checks)) = self.peers.health(to).await else { return Ok(()) };
+        let sync_check = checks.into_iter().find(|check| check.name == Check::SYNC);
+        if let Some(problem) = sync_check.and_then(|check| check.problem) {
+            return Err(NodeError::Invalid(format!("{to} cannot lead: {problem}")));
+        }
+        if status.disk.nearly_full && !self.router.engine.wal.space().low {
+            return Err(NodeError::Invalid(format!(
+                "{to}'s disk is nearly full, and a leader without free space rejects writes; free \
+                 up space on that server first"
+            )));
+        }
+        Ok(())
     }
 
-    /// Transfers leadership to a server that has disk space for writes and is nearly caught up, if
-    /// there is one. Called when this leader's disk is nearly full.
-    async fn hand_over_for_space(&self) {
-        // Ask the voters that are nearly caught up, and choose the most up-to-date one with space.
-        let candidates = self.successors().filter(|voter| self.lag_of(*voter) <= MAX_LAG);
-        let space_checks =
-            candidates.map(async |voter| self.has_space(voter).await?.then_some(voter));
-        let Some(to) = join_all(space_checks).await.into_iter().flatten().next() else { return };
+    /// Transfers leadership to the most up-to-date server that is healthy and has disk space for
+    /// writes, if there is one.
+    async fn hand_over_because(&self, reason: &str) {
+        let queries = self.successors().map(async |voter| {
+            let (status, checks) = self.peers.health(voter).await?;
+            let can_lead =
+                !status.disk.nearly_full && self.health_problem(&status, checks).is_none();
+            can_lead.then_some(voter)
+        });
+        let Some(to) = join_all(queries).await.into_iter().flatten().next() else { return };
 
-        tracing::warn!("the disk is nearly full; transferring leadership to {to}");
+        tracing::warn!("{reason}; transferring leadership to {to}");
         if let Err(error) = self.raft.transfer(Some(to)).await {
             tracing::warn!("{to} has not become the leader yet: {error}");
         }
     }
 
     /// Periodically checks whether the leader has disk space, so that requests do not have to wait
-    /// for that check.
-    pub(crate) async fn watch_space(self: Rc<Self>) {
+    /// for that check. A leader whose disk is nearly full or has stalled hands over.
+    pub(crate) async fn watch_disk(self: Rc<Self>) {
+        let meter = &self.router.engine.meter;
         loop {
             let is_full = self.router.is_leader_full().await;
-            self.router.engine.meter.leader_disk_full.set(is_full);
-            if is_full && self.raft.state().role == Role::Leader {
-                self.hand_over_for_space().await;
+            meter.leader_disk_full.set(is_full);
+            let is_leader = self.raft.state().role == Role::Leader;
+            if is_leader && meter.syncs.is_stalled() {
+                self.hand_over_because("a disk sync has not finished").await;
+            } else if is_leader && is_full {
+                self.hand_over_because("the disk is nearly full").await;
             }
             sleep(Duration::from_secs(1)).await;
         }
     }
 
     /// Transfers leadership before this server stops, so that clients do not have to wait for an
-    /// election. Takes at most one election timeout.
+    /// election. Takes at most one election timeout, and a few syncs.
     pub(crate) async fn hand_over_before_stop(&self) {
         let successor = self.successors().next();
         if self.raft.state().role == Role::Leader && self.raft.transfer(successor).await.is_ok() {

@@ -27,12 +27,12 @@ use crate::requests::router::Router;
 use crate::settings::{DIFFERENT_SERVICE_HINT, Service, Settings};
 use crate::storage::cluster_files::format_servers;
 use futures::future::join_all;
-use kv_cluster::protocol::{Disk, NodeError};
-use kv_cluster::tolerance::ClusterHealth;
+use kv_cluster::protocol::{Check, NodeError, NodeStatus};
+use kv_cluster::tolerance::{ClusterHealth, server_problem};
 use labrpc::{context, system};
 use raft::Raft;
 use raft::core::{ChangeError, Index, Membership, NotLeader, Role, Server, Term};
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -100,6 +100,9 @@ pub(super) struct HealthReport {
     pub(super) problems: BTreeMap<Server, String>,
 }
 
+/// Returns for this server what [`Peers::health`] does for the others.
+type OwnHealth = Box<dyn Fn() -> Option<(NodeStatus, Vec<Check>)>>;
+
 /// Changes the members and the leader, on behalf of the whole cluster.
 pub(crate) struct Members {
     pub(super) settings: Rc<Settings>,
@@ -110,6 +113,7 @@ pub(crate) struct Members {
     address_book: Rc<AddressBook>,
     /// The last change on this leader, kept so that retried requests can find it.
     last_change: RefCell<Option<Change>>,
+    own_health: OnceCell<OwnHealth>,
 }
 
 impl Members {
@@ -124,7 +128,16 @@ impl Members {
             permits: Permits::default(),
             address_book,
             last_change: RefCell::default(),
+            own_health: OnceCell::new(),
         }
+    }
+
+    /// Connects this server's health checks, which are created later.
+    pub(crate) fn set_own_health(
+        &self,
+        health: impl Fn() -> Option<(NodeStatus, Vec<Check>)> + 'static,
+    ) {
+        self.own_health.get_or_init(|| Box::new(health));
     }
 
     /// Adds a server to the cluster, at this address. The address may be omitted for a former
@@ -294,7 +307,7 @@ impl Members {
         self.router.check_new_quota(server)?;
 
         address_book.adopt_address(server, address);
-        merge_gossip(&self.peers.admission, peer_gossip);
+        merge_gossip(&self.peers.admission, peer_gossip).await;
         self.peers.gossip_to_all().await;
         Ok(())
     }
@@ -473,7 +486,8 @@ impl Members {
             if matched >= goal {
                 return Ok(());
             }
-            if progress_at.elapsed() > MAX_STALLED_TIMEOUTS * self.settings.election_timeout {
+            let round = self.settings.election_timeout + self.router.engine.meter.syncs.allowance();
+            if progress_at.elapsed() > MAX_STALLED_TIMEOUTS * round {
                 return Err(ChangeError::Behind { server });
             }
             sleep(self.settings.heartbeat).await;
@@ -513,10 +527,10 @@ impl Members {
                 let reasons: Vec<_> =
                     voters.iter().filter_map(|voter| problems.get(voter).cloned()).collect();
                 return Err(NodeError::Invalid(format!(
-                    "the members {verb} {}, but {}, so there would be no working majority. Bring \
+                    "the members {verb} {}, so there would be no working majority: {}. Bring \
                      the missing servers back first, or replace them",
                     format_servers(voters),
-                    reasons.join(", and ")
+                    reasons.join("; ")
                 )));
             }
         }
@@ -541,40 +555,48 @@ impl Members {
     }
 
     async fn query_health(&self, server: Server) -> ServerHealth {
-        if server == self.settings.me {
-            let mut refused_peers = Vec::from_iter(self.raft.members().all());
-            refused_peers.retain(|member| self.peers.refusals.borrow().contains_key(member));
-            let free_bytes = self.router.engine.wal.space().free_bytes;
-            return ServerHealth {
-                refused_peers,
-                problem: self.health_problem(server, free_bytes),
-            };
-        }
-
-        let Some(status) = self.peers.status(server).await else {
+        let response = if server == self.settings.me {
+            self.own_health.get().and_then(|health| health())
+        } else {
+            self.peers.health(server).await
+        };
+        let Some((status, checks)) = response else {
             let problem = Some(format!("{server} is not responding"));
             return ServerHealth { refused_peers: Vec::new(), problem };
         };
+
         let refused = status.members.iter().filter(|member| member.refused.is_some());
         ServerHealth {
             refused_peers: refused.map(|member| member.server).collect(),
-            problem: self.health_problem(server, status.disk.free_bytes),
+            problem: self.health_problem(&status, checks),
         }
     }
 
-    /// Returns why a responding server cannot count toward a majority: its disk is full, or it is a
-    /// voter that lags far behind this leader.
-    fn health_problem(&self, server: Server, free_bytes: u64) -> Option<String> {
-        if free_bytes < Disk::MIN_FREE_BYTES {
-            return Some(format!("{server} is out of disk space"));
+    /// Returns why a responding server cannot count toward this leader's majority.
+    pub(super) fn health_problem(
+        &self,
+        status: &NodeStatus,
+        mut checks: Vec<Check>,
+    ) -> Option<String> {
+        let server = status.server;
+        let me = self.settings.me;
+        if !self.raft.members().is_voter(server) {
+            // Only a new server's disk matters: Raft itself waits until it is up to date.
+            checks.retain(|check| check.name == Check::SYNC);
+            return server_problem(status, &checks);
         }
-        // Only another voter's lag counts: Raft itself waits until new servers are up to date.
-        let is_other_voter = server != self.settings.me && self.raft.members().is_voter(server);
-        let lag = self.lag_of(server);
-        if is_other_voter && lag > MAX_LAG {
-            return Some(format!("{server} is {lag} entries behind"));
+
+        if let Some(problem) = server_problem(status, &checks) {
+            return Some(problem);
         }
-        None
+        if server == me {
+            return None;
+        }
+        match self.lag_of(server) {
+            lag if lag > MAX_LAG => Some(format!("{server} is {lag} entries behind")),
+            _ if status.leader != Some(me) => Some(format!("{server} is not following {me}")),
+            _ => None,
+        }
     }
 
     fn matched(&self, server: Server) -> Index {

@@ -70,7 +70,7 @@ impl Members {
                 "writes require {quorum} of {voter_count} servers, and no other server is available"
             )
         } else {
-            format!("{}, so there would be no majority without {server}", reasons.join(", and "))
+            format!("there would be no majority without {server}. {}", reasons.join("; "))
         }))
     }
 

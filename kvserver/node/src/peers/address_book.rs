@@ -18,6 +18,7 @@
 use crate::lineage::Lineage;
 use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use crate::settings::{Service, Settings};
+use crate::storage::background_file::BackgroundFile;
 use crate::storage::cluster_files::{
     FIRST_DISK_FILE, JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster,
 };
@@ -32,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
@@ -116,6 +118,7 @@ pub(crate) struct InitialCluster {
 /// The initial members of the cluster, and the addresses of all servers.
 pub(crate) struct AddressBook {
     pub(crate) dir: DataDir,
+    pub(super) file: Rc<BackgroundFile>,
     me: Server,
     /// The files to create when this server first accepts another one.
     pending_member_files: Cell<Vec<MemberFile>>,
@@ -258,6 +261,7 @@ impl AddressBook {
 
         let address_book = AddressBook {
             dir: dir.clone(),
+            file: BackgroundFile::new(dir, ADDRESSES_FILE),
             me,
             pending_member_files: Cell::new(MemberFile::all(settings)),
             cluster,
@@ -284,7 +288,8 @@ impl AddressBook {
             removed: watch::Sender::new(false),
         };
 
-        address_book.save()?;
+        address_book.save();
+        address_book.file.write_now()?;
         if let Some(disk) = initial.as_ref().and_then(|initial| initial.first_disk)
             && settings.trace.is_some()
         {
@@ -439,7 +444,7 @@ impl AddressBook {
 
     /// Merges newer information from another server: addresses, and whether this server is a
     /// member.
-    pub(crate) fn merge_gossip(&self, gossip: Gossip) -> io::Result<()> {
+    pub(crate) fn merge_gossip(&self, gossip: Gossip) {
         let before = self.entries();
         for (server, entry) in gossip.addresses {
             let mut addresses = self.addresses.borrow_mut();
@@ -465,7 +470,9 @@ impl AddressBook {
             self.removed_at.set(self.removed_at.get().max(gossip.index));
         }
 
-        if *self.addresses.borrow() == before { Ok(()) } else { self.save() }
+        if *self.addresses.borrow() != before {
+            self.save();
+        }
     }
 
     /// Whether the others have listed this server as a member, and no longer do.
@@ -491,14 +498,14 @@ impl AddressBook {
         }
     }
 
-    fn save(&self) -> io::Result<()> {
+    fn save(&self) {
         let mut text = String::new();
         for (server, entry) in self.addresses.borrow().iter() {
             let http = entry.http.as_deref().unwrap_or_default();
             text += format!("{server} {} {} {http}", entry.address, entry.start).trim_end();
             text += "\n";
         }
-        self.dir.write(ADDRESSES_FILE, &text)
+        self.file.set(text);
     }
 }
 

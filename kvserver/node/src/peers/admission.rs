@@ -22,6 +22,7 @@ use crate::peers::disks::Disks;
 use crate::peers::profiles::{EtcdAddresses, Profile, ProfileTable, Profiles};
 use crate::peers::revocable::RevocableStream;
 use crate::peers::roster::Roster;
+use crate::storage::background_file::BackgroundFile;
 use futures::future::join_all;
 use kv_cluster::Tls;
 use kv_cluster::handshake::{self, Hello, Purpose, Reply, ServerIdentity};
@@ -152,7 +153,7 @@ impl Admission {
         if history.as_ref().is_some_and(|history| !history.is_participating) {
             return Ok(());
         }
-        self.disks.accept(server, identity.into(), address)?;
+        self.disks.accept(server, identity.into(), address);
         self.address_book.create_member_files();
 
         // The members' profiles and etcd addresses follow the history. Earlier versions send none.
@@ -167,7 +168,21 @@ impl Admission {
             Err(_) => EtcdAddresses::new(),
         };
         self.profiles.merge(server, profiles, addresses);
-        Ok(())
+
+        self.wait_for_files().await;
+        self.disks.check_saved()
+    }
+
+    /// Returns the files with what this server knows about the others.
+    pub(crate) fn files(&self) -> [&Rc<BackgroundFile>; 4] {
+        [&self.disks.file, &self.address_book.file, &self.roster.file, &self.profiles.file]
+    }
+
+    /// Waits until the changes to these files have been written.
+    pub(crate) async fn wait_for_files(&self) {
+        for file in self.files() {
+            file.wait().await;
+        }
     }
 
     /// Returns this server's part of a handshake that `caller` starts: its disk's history, and among

@@ -16,7 +16,7 @@ use crate::settings::Settings;
 use futures::future::join_all;
 use kv_cluster::NodeClient;
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
-use kv_cluster::protocol::{NodeError, NodeStatus};
+use kv_cluster::protocol::{Check, NodeError, NodeStatus};
 use kv_http::metrics::Metrics;
 use kvclient::protocol::KvEnd;
 use kvserver::PeerEnds;
@@ -102,6 +102,17 @@ impl Peers {
     pub(crate) async fn status(&self, server: Server) -> Option<NodeStatus> {
         let peer = self.get(server).ok()?;
         timeout(RESPONSE_TIMEOUT, peer.node.status(context())).await.ok()?.ok()
+    }
+
+    /// Returns another server's status and health checks, if it responds in time.
+    pub(crate) async fn health(&self, server: Server) -> Option<(NodeStatus, Vec<Check>)> {
+        let status = self.status(server).await?;
+        // The first version has no checks, and would close the connection.
+        if !self.admission.disks.reports_history(server) {
+            return Some((status, Vec::new()));
+        }
+        let checks = self.get(server).ok()?.node.checks(context());
+        Some((status, timeout(RESPONSE_TIMEOUT, checks).await.ok()?.ok()?))
     }
 
     /// Returns the other members on which one of these health checks fails.

@@ -9,15 +9,15 @@
 use crate::peers::disk_history::{
     Conflict, DiskHistory, DiskIdentity, KnownServer, PeerRefusal, RefusalAction,
 };
+use crate::storage::background_file::BackgroundFile;
 use crate::storage::cluster_files::format_servers;
 use crate::storage::directory::DataDir;
 use kv_cluster::handshake::ServerIdentity;
 use raft::core::{Index, Server};
-use raft_wal::replace;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -29,7 +29,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What this server knows about its peers' disks.
 pub(crate) struct Disks {
-    dir: DataDir,
+    pub(super) file: Rc<BackgroundFile>,
     /// This server's identity.
     pub(crate) identity: ServerIdentity,
     /// The history of this server's disk, as sent to peers.
@@ -39,10 +39,6 @@ pub(crate) struct Disks {
     history_reporters: RefCell<BTreeSet<Server>>,
     /// The servers that have reported their durable log index since their last start.
     index_reporters: RefCell<BTreeSet<Server>>,
-    /// The version of the file's content, incremented with each change.
-    version: Cell<u64>,
-    /// The version that was last written.
-    written_version: Arc<Mutex<u64>>,
     saved_at: Cell<Instant>,
 }
 
@@ -83,14 +79,12 @@ impl Disks {
             .collect::<Result<_, _>>()?;
 
         Ok(Disks {
-            dir: dir.clone(),
+            file: BackgroundFile::new(dir, FILE),
             identity,
             history,
             known_servers: RefCell::new(known),
             history_reporters: RefCell::default(),
             index_reporters: RefCell::default(),
-            version: Cell::new(0),
-            written_version: Arc::default(),
             saved_at: Cell::new(Instant::now()),
         })
     }
@@ -135,42 +129,32 @@ impl Disks {
     }
 
     /// Accepts a new start of `server`, which was reached at `address`.
-    ///
-    /// # Errors
-    /// Returns an error, and changes nothing, if the file cannot be written.
-    pub(crate) fn accept(
-        &self,
-        server: Server,
-        identity: DiskIdentity,
-        address: Option<&str>,
-    ) -> Result<(), PeerRefusal> {
+    pub(crate) fn accept(&self, server: Server, identity: DiskIdentity, address: Option<&str>) {
         let previous = self.get(server);
         let confirmed_index = previous.as_ref().map_or(0, |record| record.confirmed_index);
         let known_address = previous.as_ref().and_then(|record| record.address.clone());
         let address = address.map(str::to_owned).or(known_address);
         let record = KnownServer { identity, address, confirmed_index };
         if previous.as_ref() == Some(&record) {
-            return Ok(());
+            return;
         }
 
-        if previous.as_ref().is_none_or(|previous| previous.identity != identity) {
+        if previous.is_none_or(|previous| previous.identity != identity) {
             self.index_reporters.borrow_mut().remove(&server);
         }
 
         self.known_servers.borrow_mut().insert(server, record);
-        let Err(error) = self.save() else { return Ok(()) };
-        if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) {
-            // The file will be written later. Refusing the server would be worse than forgetting
-            // its start.
-            return Ok(());
-        }
+        self.save();
+    }
 
-        // Undo the change, and refuse the server.
-        match previous {
-            Some(previous) => self.known_servers.borrow_mut().insert(server, previous),
-            None => self.known_servers.borrow_mut().remove(&server),
-        };
-        Err(format!("cannot write {}: {error}", self.dir.folder.path(FILE).display()).into())
+    /// Refuses servers while their starts cannot be recorded. On a full disk, the file will be
+    /// written later, and a refusal would be worse than a forgotten start.
+    pub(crate) fn check_saved(&self) -> Result<(), PeerRefusal> {
+        let Some(error) = self.file.error() else { return Ok(()) };
+        match error.kind() {
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Ok(()),
+            _ => Err(error.to_string().into()),
+        }
     }
 
     /// Records that a server's log is committed and durable up to `index`. If the server reported
@@ -186,8 +170,7 @@ impl Disks {
             }
         }
         if self.saved_at.get().elapsed() > SAVE_INTERVAL {
-            // Write on another thread, because a slow disk must not block the server.
-            tokio::spawn(labrpc::system::run_blocking(self.prepare_save()));
+            self.save();
         }
     }
 
@@ -233,37 +216,15 @@ impl Disks {
             let record = KnownServer { identity, address: None, confirmed_index: 0 };
             self.known_servers.borrow_mut().entry(server).or_insert(record);
         }
-        self.save()
+        self.save();
+        self.file.write_now()
     }
 
-    /// Rewrites the file. Called when another server starts, and before this one stops.
-    pub(crate) fn save(&self) -> io::Result<()> {
-        let write_file = self.prepare_save();
-        write_file()
-    }
-
-    /// Returns a function that writes the current content, unless a later version has already been
-    /// written.
-    fn prepare_save(&self) -> impl FnOnce() -> io::Result<()> + Send + 'static {
+    /// Updates the file. Called when another server starts, and before this one stops.
+    pub(crate) fn save(&self) {
         self.saved_at.set(Instant::now());
-        self.version.set(self.version.get() + 1);
-        let version = self.version.get();
-        let written = self.written_version.clone();
-        let folder = self.dir.folder.clone();
-
         let known = self.known_servers.borrow();
-        let text: String =
-            known.iter().map(|(server, record)| format_line(*server, record)).collect();
-
-        move || {
-            // A thread that panicked has not written anything.
-            let mut written = written.lock().unwrap_or_else(PoisonError::into_inner);
-            if version > *written {
-                replace(&*folder, FILE, |_| Ok(text))?;
-                *written = version;
-            }
-            Ok(())
-        }
+        self.file.set(known.iter().map(|(server, record)| format_line(*server, record)).collect());
     }
 }
 

@@ -44,7 +44,7 @@ impl Peers {
         if let Ok(Ok(peer_gossip)) = timeout(RESPONSE_TIMEOUT, request).await
             && self.admission.is_peer(server)
         {
-            merge_gossip(&self.admission, peer_gossip);
+            merge_gossip(&self.admission, peer_gossip).await;
             if self.lacks_etcd_address(server) {
                 self.fetch_etcd_address(server).await;
             }

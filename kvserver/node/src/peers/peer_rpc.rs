@@ -55,7 +55,7 @@ impl PeerRpc for PeerService {
     async fn gossip(self, _: Context, peer_gossip: Gossip) -> Gossip {
         let address_book = &self.admission.address_book;
         address_book.was_contacted.set(true);
-        merge_gossip(&self.admission, peer_gossip);
+        merge_gossip(&self.admission, peer_gossip).await;
         address_book.update_removed(&self.raft);
         own_gossip(address_book, &self.raft)
     }
@@ -70,14 +70,13 @@ pub(crate) fn own_gossip(address_book: &AddressBook, raft: &Raft) -> Gossip {
     }
 }
 
-/// Merges what another server knows.
-pub(crate) fn merge_gossip(admission: &Admission, peer_gossip: Gossip) {
+/// Merges and stores what another server knows.
+pub(crate) async fn merge_gossip(admission: &Admission, peer_gossip: Gossip) {
     if admission.tls.is_some() {
         admission.roster.record_report(peer_gossip.index, peer_gossip.members.clone());
     }
-    if let Err(error) = admission.address_book.merge_gossip(peer_gossip) {
-        tracing::warn!("cannot store the servers' addresses: {error}");
-    }
+    admission.address_book.merge_gossip(peer_gossip);
+    admission.wait_for_files().await;
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! Servers exchange the profiles of all members in their handshakes, so a new member also learns of
 //! those that it has never met. They are stored in the file `profiles`.
 
+use crate::storage::background_file::BackgroundFile;
 use crate::storage::directory::DataDir;
 use kv_store::Command;
 use raft::core::Server;
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::rc::Rc;
 
 const FILE: &str = "profiles";
 /// The number of command kinds that a server can decode if it sends its disk's history, but no
@@ -62,7 +64,7 @@ struct Record {
 
 /// The profiles that this server knows, including its own.
 pub(crate) struct Profiles {
-    dir: DataDir,
+    pub(super) file: Rc<BackgroundFile>,
     me: Server,
     known: RefCell<BTreeMap<Server, Record>>,
 }
@@ -82,7 +84,7 @@ impl Profiles {
         };
         let etcd = Some(EtcdAddress { start: own.start, address: etcd_address });
         known.insert(me, Record { profile: own, etcd });
-        Ok(Profiles { dir: dir.clone(), me, known: RefCell::new(known) })
+        Ok(Profiles { file: BackgroundFile::new(dir, FILE), me, known: RefCell::new(known) })
     }
 
     pub(crate) fn get(&self, server: Server) -> Option<Profile> {
@@ -137,11 +139,7 @@ impl Profiles {
         }
 
         if *known != before {
-            let json = serde_json::to_string(&*known).expect("the keys of the map are text");
-            // This is not fatal, because the other members report the same profiles again.
-            if let Err(error) = self.dir.write(FILE, &json) {
-                tracing::warn!("cannot write {}: {error}", self.dir.folder.path(FILE).display());
-            }
+            self.file.set(serde_json::to_string(&*known).expect("the keys of the map are text"));
         }
     }
 }
@@ -163,6 +161,7 @@ fn a_server_knows_best_about_itself_and_later_starts_replace_earlier_ones() {
     let downgraded = Profile::of_earlier_version(3, false);
     profiles.merge(s3, [(s3, downgraded)].into(), [].into());
 
+    profiles.file.write_now().expect("the disk works");
     for profiles in [profiles, open().expect("the file is valid")] {
         let expected = [(s1, profile(1, 10)), (s2, profile(5, 20)), (s3, downgraded)];
         assert_eq!(profiles.of_members(&[s2, s3].into()), expected.into());

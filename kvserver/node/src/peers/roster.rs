@@ -5,6 +5,7 @@
 //! With TLS, only members may take part in the protocols between servers. A server's own log may be
 //! too old to name them all, so it also believes the newest report from another member.
 
+use crate::storage::background_file::BackgroundFile;
 use crate::storage::directory::DataDir;
 use kv_cluster::tls::KeyId;
 use raft::core::{Index, Server};
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::rc::Rc;
 
 const FILE: &str = "roster";
 
@@ -38,7 +40,7 @@ pub(crate) struct LocalView {
 }
 
 pub(crate) struct Roster {
-    dir: DataDir,
+    pub(super) file: Rc<BackgroundFile>,
     state: RefCell<RosterState>,
 }
 
@@ -50,7 +52,7 @@ impl Roster {
             }
             None => RosterState::default(),
         };
-        Ok(Roster { dir: dir.clone(), state: RefCell::new(state) })
+        Ok(Roster { file: BackgroundFile::new(dir, FILE), state: RefCell::new(state) })
     }
 
     /// Returns the members according to this server's log or the newest report, whichever is newer.
@@ -99,10 +101,7 @@ impl Roster {
 
     /// Writes the file. A failure is not fatal, because other members report the same again.
     fn save(&self, state: &RosterState) {
-        let json = serde_json::to_string(state).expect("the keys of the map are text");
-        if let Err(error) = self.dir.write(FILE, &json) {
-            tracing::warn!("cannot write {}: {error}", self.dir.folder.path(FILE).display());
-        }
+        self.file.set(serde_json::to_string(state).expect("the keys of the map are text"));
     }
 }
 
@@ -118,6 +117,7 @@ mod tests {
         let roster = open();
         roster.record_report(20, to_servers(&[1, 2, 4]));
         roster.record_report(10, to_servers(&[1, 2, 3]));
+        roster.file.write_now().expect("the disk works");
         for roster in [roster, open()] {
             let members = |ids, commit_index, last_index| {
                 roster.members(LocalView { members: to_servers(ids), commit_index, last_index })

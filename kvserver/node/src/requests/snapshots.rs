@@ -242,7 +242,7 @@ impl Snapshotter {
         };
         if is_blocked() {
             // Check again after a while, because the leader may have only just been elected.
-            tokio::time::sleep(COMMIT_TIMEOUT).await;
+            tokio::time::sleep(COMMIT_TIMEOUT + self.engine.meter.syncs.allowance()).await;
         }
         is_blocked()
     }
@@ -398,6 +398,14 @@ impl RaftInterceptor {
         }))
     }
 
+    /// Keeps the leader's requests from Raft while the disk has stalled. Their replies would pile up
+    /// in memory. Without a leader, this server also sends its clients to the others.
+    async fn refuse_if_stalled(&self) {
+        if let Some(problem) = self.engine.meter.syncs.problem() {
+            refuse(ErrorKind::TimedOut, problem).await
+        }
+    }
+
     /// Starts fetching a snapshot file from `leader`, unless a transfer is already in progress.
     fn start_fetching(&self, leader: Server, data: &[u8]) {
         if self.is_fetching.get() {
@@ -428,7 +436,8 @@ impl RaftInterceptor {
         }
 
         let descriptor = Descriptor::decode(data).map_err(io::Error::other)?;
-        let mut receiver = snapshots.receive(&descriptor)?;
+        let wanted = descriptor.clone();
+        let mut receiver = run_blocking(move || snapshots.receive(&wanted)).await??;
         tracing::info!(
             index = descriptor.index,
             bytes = descriptor.length,
@@ -462,10 +471,12 @@ impl RaftRpc for RaftInterceptor {
     }
 
     async fn timeout_now(self, cx: Context, args: TimeoutArgs) -> TimeoutReply {
+        self.refuse_if_stalled().await;
         self.raft.clone().timeout_now(cx, args).await
     }
 
     async fn append_entries(self, cx: Context, args: AppendArgs) -> AppendReply {
+        self.refuse_if_stalled().await;
         if !args.entries.is_empty() && self.engine.wal.space().free_bytes < Disk::MIN_FREE_BYTES {
             // A full disk would stop the log, and the server with it. By refusing the entries, this
             // server lets the others continue, and catches up once it has space. This happens only
@@ -482,6 +493,7 @@ impl RaftRpc for RaftInterceptor {
     }
 
     async fn install_snapshot(self, cx: Context, args: InstallArgs) -> InstallReply {
+        self.refuse_if_stalled().await;
         let is_needed = args.last_index > self.engine.raft().state().commit_index;
         // Another leader's snapshot for the same index has a different file.
         let has_file =

@@ -1,18 +1,30 @@
 //! Measures how long entries take to be committed and applied, and holds the few facts that the
 //! state machine shares with the tasks that monitor it.
 
+use crate::storage::sync_monitor::SyncMonitor;
 use kv_http::metrics::{Kind, Metrics};
 use raft::core::{Change, Index};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+
+/// A period in which this server knows no leader.
+#[derive(Clone, Copy)]
+pub(crate) struct LeaderGap {
+    pub(crate) since: Instant,
+    /// Whether the server has known none since it started.
+    pub(crate) is_first: bool,
+}
 
 /// The metrics and state of the server thread.
 pub(crate) struct Meter {
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) syncs: Rc<SyncMonitor>,
+    /// `None` while this server knows a leader.
+    pub(crate) leader_gap: watch::Sender<Option<LeaderGap>>,
     /// Whether this server is the leader.
     pub(crate) is_leader: Cell<bool>,
     /// Notified when a command has compacted the history.
@@ -30,12 +42,26 @@ impl Meter {
     pub(crate) fn new(metrics: Arc<Metrics>) -> Rc<Meter> {
         Rc::new(Meter {
             metrics,
+            syncs: Rc::default(),
+            leader_gap: watch::Sender::new(Some(LeaderGap {
+                since: Instant::now(),
+                is_first: true,
+            })),
             is_leader: Cell::new(false),
             compaction: Notify::new(),
             leader_disk_full: Cell::new(false),
             caught_up_at: Cell::new(None),
             pending_writes: RefCell::default(),
         })
+    }
+
+    /// Records whether this server knows a leader.
+    pub(crate) fn set_has_leader(&self, has_leader: bool) {
+        let had_leader = self.leader_gap.borrow().is_none();
+        if has_leader != had_leader {
+            let gap = LeaderGap { since: Instant::now(), is_first: false };
+            self.leader_gap.send_replace(had_leader.then_some(gap));
+        }
     }
 
     /// Notes the time of a leader's log write. A follower measures no commit latency.

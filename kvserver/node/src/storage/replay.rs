@@ -20,7 +20,7 @@ use raft_wal::{Entries, Wal};
 use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
-use tokio::time::Instant;
+use std::time::Duration;
 
 /// Raft's storage: the write-ahead log, in which the part that was replayed at startup counts as a
 /// snapshot.
@@ -146,12 +146,16 @@ impl Store for RaftStorage {
     fn sync(&mut self) -> labrpc::LocalBoxFuture<'static, io::Result<()>> {
         let sync = self.wal.sync();
         let meter = self.meter.clone();
-        let started_at = Instant::now();
+        meter.syncs.begin_log_sync();
         Box::pin(async move {
             let result = sync.await;
-            meter.metrics.record_fsync(started_at.elapsed());
+            meter.metrics.record_fsync(meter.syncs.finish_log_sync());
             result
         })
+    }
+
+    fn sync_time(&self) -> Option<Duration> {
+        Some(self.meter.syncs.sync_time())
     }
 
     fn live_bytes(&self) -> u64 {

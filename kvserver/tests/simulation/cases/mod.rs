@@ -40,6 +40,7 @@ mod revocation;
 mod rights;
 mod servers;
 mod services;
+mod slow_disks;
 mod users;
 
 use crate::world::simulate;
@@ -69,6 +70,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         revocation::CASES,
         rights::CASES,
         services::CASES,
+        slow_disks::CASES,
         users::CASES,
     ]
     .concat()

@@ -12,8 +12,9 @@ mod disasters;
 mod locks;
 mod operator;
 mod quota;
+mod slow;
 
-use crate::world::{Phase, REPLAY_EXEMPTIONS, simulate_with_exemptions};
+use crate::world::{HUNG, Phase, REPLAY_EXEMPTIONS, simulate_with_exemptions};
 use adversary::{Adversary, Dice, Target};
 use cluster::{Cluster, Setup, failure};
 use futures::future::join;
@@ -89,6 +90,7 @@ async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
         operator::inject_operator_error(&cluster).await?;
         cluster.audit().await?;
     }
+    slow::maybe_inject_slow_fault(&cluster).await?;
     clients::stop(&cluster).await?;
     cluster.audit().await?;
     disasters::maybe_inject_disaster(&cluster).await?;
@@ -100,7 +102,7 @@ async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
 async fn attack_machines(cluster: &Cluster, duration_ms: u64) {
     let dice = &cluster.world.dice;
     let sim = &cluster.world.sim;
-    let kinds = dice.sample(&[0, 0, 1, 2], 0..=2);
+    let kinds = dice.sample(&[0, 0, 1, 2, 3], 0..=2);
     for _ in 0..6 {
         cluster.adversary.sleep_ms(duration_ms / 6).await;
         let machine = dice.pick(&cluster.world.machines());
@@ -110,6 +112,10 @@ async fn attack_machines(cluster: &Cluster, duration_ms: u64) {
                 machine.disk.borrow().set_free_space(Some(dice.pick(&[0, 2_000, 50_000, 1 << 20])));
             }
             Some(2) => sim.set_clock(machine.node(), dice.pick(&[-86_400, -5, 5, 4_000])),
+            Some(3) => {
+                let slow = Duration::from_millis(dice.draw(50..=800));
+                machine.delay_syncs(dice.pick(&[slow, slow, HUNG]));
+            }
             _ => {}
         }
     }
@@ -118,6 +124,7 @@ async fn attack_machines(cluster: &Cluster, duration_ms: u64) {
 /// Ends all faults, and waits for a write.
 async fn heal(cluster: &Cluster, is_full: bool) -> ScenarioResult {
     for machine in cluster.world.machines() {
+        machine.delay_syncs(Duration::ZERO);
         let disk = machine.disk.borrow();
         disk.set_free_space(None);
         if !disk.has_crashed() {

@@ -4,6 +4,7 @@ mod calls;
 mod documented;
 mod grpc;
 mod health;
+mod leader;
 mod locks;
 mod logins;
 mod maintenance;
@@ -41,6 +42,7 @@ pub(super) fn cases() -> Vec<Scenario> {
         calls::CASES,
         documented::CASES,
         grpc::CASES,
+        leader::CASES,
         locks::CASES,
         health::CASES,
         logins::CASES,

@@ -1,0 +1,75 @@
+//! Watches that require a leader. etcd's client gives them up after the error "no leader", and
+//! opens them again after any other with the same code.
+
+use crate::cases::Servers;
+use crate::world::HUNG;
+use kv_node::etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
+use kv_testing::etcd::{CallError, Stream};
+use scenario::Scenario;
+use serde_json::json;
+use std::time::Duration;
+use tokio::time::sleep;
+
+pub(super) const CASES: &[Scenario] = &[
+    case!(3, watches_continue_and_start_during_an_election),
+    case!(3, a_restarted_server_never_reports_no_leader_to_a_watch),
+    case!(3, watches_move_away_from_a_hung_disk),
+];
+
+async fn watch(servers: &Servers, server: u8) -> Result<Stream, CallError> {
+    let client = servers.etcd(server).await;
+    let mut stream = client.open_with("etcdserverpb.Watch/Watch", &[("hasleader", "true")]).await;
+    let create_request = Some(WatchCreateRequest { key: "a".into(), ..Default::default() });
+    stream.send_message(&WatchRequest { create_request, ..Default::default() });
+    stream.next::<WatchResponse>().await?;
+    Ok(stream)
+}
+
+#[track_caller]
+fn assert_is_retried<T>(result: Result<T, CallError>) {
+    let (code, message) = result.err().expect("the stream ends");
+    assert!(code == 14 && message != "etcdserver: no leader", "{code}: {message}");
+}
+
+async fn watches_continue_and_start_during_an_election(servers: &Servers) {
+    servers.start().await;
+    for sync_ms in [0, 1_500] {
+        let leader = servers.wait_for_status(|_| true).await.server.0;
+        let follower = leader % 3 + 1;
+        let earlier = watch(servers, follower).await.expect("there is a leader");
+        for server in 1..=3 {
+            servers.machine(server).delay_syncs(Duration::from_millis(sync_ms));
+        }
+        servers.machine(leader).kill();
+        while servers.status(follower).await.leader == Some(kvclient::protocol::Server(leader)) {}
+        let later = watch(servers, follower).await.expect("it waits for the election");
+
+        let put = json!({"key": "YQ=="});
+        servers.json(follower, "kv/put", &put).await.expect("there is a leader");
+        for mut stream in [earlier, later] {
+            let response = stream.next::<WatchResponse>().await.expect("the stream continues");
+            assert_eq!(response.map(|response| response.events.len()), Some(1));
+        }
+        servers.restart(leader, |_| {}).await;
+        sleep(Duration::from_secs(3)).await;
+    }
+}
+
+async fn a_restarted_server_never_reports_no_leader_to_a_watch(servers: &Servers) {
+    servers.start().await;
+    servers.reboot(1, |_| {}).await;
+    watch(servers, 1).await.expect("it waits until the server has rejoined");
+
+    servers.stop_all().await;
+    servers.restart(1, |_| {}).await;
+    sleep(Duration::from_secs(20)).await;
+    assert_is_retried(watch(servers, 1).await);
+}
+
+async fn watches_move_away_from_a_hung_disk(servers: &Servers) {
+    servers.start().await;
+    let mut stream = watch(servers, 1).await.expect("there is a leader");
+    servers.machine(1).delay_syncs(HUNG);
+    assert_is_retried(stream.next::<WatchResponse>().await);
+    assert_is_retried(watch(servers, 1).await);
+}
