@@ -40,7 +40,6 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
@@ -56,8 +55,6 @@ const QUEUE_BYTES: usize = 1 << 20;
 const BATCH_BYTES: usize = QUEUE_BYTES / 2;
 /// The maximum size of a fragment.
 const MAX_FRAGMENT_BYTES: usize = 2 << 20;
-/// The interval between progress notifications on an idle watch, if requested.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 /// The ID in a response that belongs to no particular watch.
 const NO_WATCH: i64 = -1;
 /// The ID in a request that leaves the choice of the ID to the server.
@@ -494,7 +491,8 @@ impl RunningGroup {
     async fn run(self, mut watcher: Watcher, mut requests: mpsc::UnboundedReceiver<GroupRequest>) {
         // The server has been removed from the cluster, and will close the connection.
         let Ok(replica) = self.ctx.replica().cloned() else { return };
-        let mut idle_until = Instant::now() + PROGRESS_INTERVAL;
+        let interval = self.ctx.session.node.settings.etcd_progress_interval;
+        let mut idle_until = Instant::now() + interval;
 
         loop {
             tokio::select! {
@@ -505,7 +503,7 @@ impl RunningGroup {
                         Err(error) => return self.end(error).await,
                     }
                     if self.create.progress_notify {
-                        idle_until = Instant::now() + PROGRESS_INTERVAL;
+                        idle_until = Instant::now() + interval;
                     }
                 }
                 Some(request) = requests.recv() => {
@@ -517,7 +515,7 @@ impl RunningGroup {
                     let header = self.ctx.header(revision.min(watcher.next_revision(&replica) - 1));
                     let head = WatchResponse { header, ..WatchResponse::default() };
                     self.queue(QueuedResponse { head, ..Default::default() }).await;
-                    idle_until = Instant::now() + PROGRESS_INTERVAL;
+                    idle_until = Instant::now() + interval;
                 }
             }
         }

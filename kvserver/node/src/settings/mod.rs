@@ -41,6 +41,8 @@ pub struct Settings {
     pub http: Option<String>,
     /// The etcd client address announced to other servers; `None` if there is no etcd listener.
     pub etcd: Option<String>,
+    /// The interval between progress notifications on an idle etcd watch that has asked for them.
+    pub etcd_progress_interval: Duration,
     /// The maximum number of connections to `listen`, not counting those of other servers. The same
     /// number applies to etcd clients.
     pub max_connections: usize,
@@ -110,6 +112,7 @@ impl Settings {
             size: None,
             http: None,
             etcd: None,
+            etcd_progress_interval: Duration::from_secs(600),
             max_connections: usize::MAX,
             service: None,
             data,

@@ -209,6 +209,8 @@ impl Settings {
         server.service = self.text("service").parse().ok();
         server.heartbeat = self.value("raft.heartbeat", values::parse_duration);
         server.election_timeout = self.value("raft.election-timeout", values::parse_duration);
+        server.etcd_progress_interval =
+            self.value("etcd.progress-interval", values::parse_duration);
         server.max_entries = self.parsed("raft.max-entries");
         server.snapshot_bytes = self.value("storage.snapshot-size", values::parse_size);
         server.trailing_entries = self.parsed("storage.trailing-entries");

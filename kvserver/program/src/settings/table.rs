@@ -91,7 +91,7 @@ const fn setting(
 }
 
 /// All settings, in the order of the manual.
-pub const SETTINGS: [Setting; 41] = [
+pub const SETTINGS: [Setting; 42] = [
     setting(
         "id",
         Kind::Id,
@@ -263,6 +263,12 @@ pub const SETTINGS: [Setting; 41] = [
         Kind::Address,
         "",
         "Address to advertise to etcd clients, if it differs from `etcd.listen`",
+    ),
+    setting(
+        "etcd.progress-interval",
+        Kind::Duration,
+        "10m",
+        "Interval between progress notifications on an idle watch that has asked for them",
     ),
     setting(
         "health.listen",
