@@ -17,8 +17,13 @@
 //! - All events from one revision are sent in the same response, unless the caller accepts
 //!   fragments.
 //! - A watch that cannot be created does not affect the others.
-//! - A progress notification for a revision is sent only after all events up to that revision have
-//!   been sent.
+//! - A progress notification names the store's current revision, and goes only to watches that are
+//!   exactly there. So it neither overtakes an event nor takes a watch back. Both would be harmful:
+//!   etcd's client resumes after that revision, and kube-apiserver labels its lists with it.
+//!
+//! Choice: only [`Progress`] creates notifications, in the task that sends, and without waiting.
+//! Reason: a revision that is determined earlier can be overtaken by events on its way there.
+//! Rejected: reporting the slowest watch's revision, which clients apply to the faster ones too.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert;
@@ -26,11 +31,10 @@ use crate::etcd::encoded::{Output, event_length, off_thread};
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::messages::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::etcd::status::Status;
-use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, Pacer, STEP, Unsent};
+use crate::replication::pacer::{LARGE_RESULT, Pacer, STEP, Unsent};
 use crate::replication::{Replica, WatchError, Watcher};
 use crate::requests::node_machine::NodeMachine;
 use crate::requests::results::too_many_events;
-use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
 use kv_http::metrics::{Counted, EtcdMetrics, RequestKind, RequestOutcome};
 use kv_store::auth::{Access, Caller};
@@ -38,11 +42,15 @@ use kv_store::{CommandError, Event, Keys, Requirement, Revision, Store};
 use prost::Message;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use std::task::Poll;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// The maximum number of responses queued for the caller. Large enough that the responses to all
 /// watches on a key are sent together rather than in many small packets.
@@ -55,6 +63,8 @@ const QUEUE_BYTES: usize = 1 << 20;
 const BATCH_BYTES: usize = QUEUE_BYTES / 2;
 /// The maximum size of a fragment.
 const MAX_FRAGMENT_BYTES: usize = 2 << 20;
+/// The interval at which a progress request that has to wait is tried again.
+const PROGRESS_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The ID in a response that belongs to no particular watch.
 const NO_WATCH: i64 = -1;
 /// The ID in a request that leaves the choice of the ID to the server.
@@ -62,6 +72,16 @@ const ANY_ID: i64 = 0;
 // The filters that a watch can ask for.
 const NO_PUT: i32 = 0;
 const NO_DELETE: i32 = 1;
+
+/// An item in a stream's queue.
+#[allow(clippy::large_enum_variant, reason = "nearly all items are responses")]
+enum Queued {
+    Response(QueuedResponse),
+    /// The caller asks for the progress of all its watches.
+    ProgressRequest,
+    /// A group is due for its periodic progress notification.
+    Idle(Rc<GroupState>),
+}
 
 /// A response that waits in a stream's queue. `head` has all its fields except the events.
 #[derive(Default)]
@@ -89,20 +109,54 @@ struct Room {
     _in_server: Unsent,
 }
 
-/// A request to a group's task, which handles it between two revisions.
-enum GroupRequest {
-    /// Asks for the revision up to which all events have been sent.
-    Progress(oneshot::Sender<Revision>),
-    /// Adds a watch if the group is about to send this revision. Drops the channel otherwise.
-    Join { id: i64, from: Revision, ack: oneshot::Sender<()> },
+/// Where a group is in the store's history.
+enum Position {
+    /// Everything that the watcher has returned is in the queue, or has been sent.
+    At(Watcher),
+    /// The group's task has the watcher, and may have events that are not yet in the queue.
+    Moving,
+    /// The cancellation of its watches is in the queue, or has been sent.
+    Ended,
+}
+
+/// What a group's task shares with its stream.
+struct GroupState {
+    ids: RefCell<BTreeSet<i64>>,
+    position: RefCell<Position>,
+}
+
+impl GroupState {
+    fn ids(&self) -> Vec<i64> {
+        self.ids.borrow().iter().copied().collect()
+    }
+
+    /// Whether the group has queued all events before this revision, and continues with it.
+    fn continues_at(&self, revision: Revision, replica: &Replica<NodeMachine>) -> bool {
+        match &mut *self.position.borrow_mut() {
+            Position::At(watcher) => watcher.next_revision(replica) == revision,
+            Position::Moving | Position::Ended => false,
+        }
+    }
+
+    fn has_ended(&self) -> bool {
+        matches!(*self.position.borrow(), Position::Ended)
+    }
+
+    /// Waits until the watcher may have something to read. The stream can inspect it meanwhile.
+    async fn changed(&self) {
+        poll_fn(|context| match &mut *self.position.borrow_mut() {
+            Position::At(watcher) => pin!(watcher.changed()).poll(context),
+            Position::Moving | Position::Ended => Poll::Pending,
+        })
+        .await;
+    }
 }
 
 /// Watches that differ only in their ID.
 struct Group {
     /// The encoded request and caller that they have in common.
     key: Vec<u8>,
-    ids: Rc<RefCell<BTreeSet<i64>>>,
-    requests: mpsc::UnboundedSender<GroupRequest>,
+    state: Rc<GroupState>,
     task: AbortHandle,
 }
 
@@ -115,12 +169,13 @@ struct Watch {
 /// The watches on one stream.
 struct Stream<'a> {
     ctx: &'a ServerContext,
-    watches: BTreeMap<i64, Watch>,
+    /// A watch enters and leaves in the same step in which the confirmation of that is queued.
+    watches: &'a RefCell<BTreeMap<i64, Watch>>,
     /// The newest group for each [`Group::key`].
     groups: BTreeMap<Vec<u8>, Rc<Group>>,
     tasks: JoinSet<()>,
     next_id: i64,
-    responses: mpsc::Sender<QueuedResponse>,
+    responses: mpsc::Sender<Queued>,
     room: Arc<Semaphore>,
 }
 
@@ -135,11 +190,12 @@ pub(crate) async fn watch(
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     let _open = Counted::new(&metrics(ctx).watch_streams, 1);
-    let (sender, mut receiver) = mpsc::channel(MAX_QUEUED_RESPONSES);
+    let (sender, receiver) = mpsc::channel(MAX_QUEUED_RESPONSES);
+    let watches = RefCell::default();
     let read_requests = async {
         let mut stream = Stream {
             ctx,
-            watches: BTreeMap::new(),
+            watches: &watches,
             groups: BTreeMap::new(),
             tasks: JoinSet::new(),
             next_id: 0,
@@ -153,25 +209,89 @@ pub(crate) async fn watch(
         std::future::pending::<Result<(), Status>>().await
     };
 
-    let send_responses = async {
-        let mut queued = Vec::new();
-        let mut output = Output::new(ctx, responses);
-        loop {
-            tokio::select! {
-                1.. = receiver.recv_many(&mut queued, MAX_QUEUED_RESPONSES) => {
-                    for response in queued.drain(..) {
-                        response.write(ctx, &mut output).await?;
-                    }
-                    output.flush().await?;
-                }
-                () = output.responses.disconnected() => return Ok(()),
-            }
-        }
-    };
-
     tokio::select! {
         ended = read_requests => ended,
-        ended = send_responses => ended,
+        ended = send_responses(ctx, &watches, receiver, responses) => ended,
+    }
+}
+
+/// Sends everything that the caller receives, until it disconnects.
+async fn send_responses(
+    ctx: &ServerContext,
+    watches: &RefCell<BTreeMap<i64, Watch>>,
+    mut queue: mpsc::Receiver<Queued>,
+    responses: &mut impl ResponseStream,
+) -> Result<(), Status> {
+    let mut output = Output::new(ctx, responses);
+    let mut progress = Progress::default();
+    let mut batch = Vec::new();
+    loop {
+        let mut first = tokio::select! {
+            Some(item) = queue.recv() => Some(item),
+            // A watch can reach the store's revision without queuing anything. The block keeps the
+            // timer from being created when it is not needed.
+            () = async { sleep(PROGRESS_RETRY_INTERVAL).await }, if progress.requests > 0 => None,
+            () = output.responses.disconnected() => return Ok(()),
+        };
+
+        // Empty the queue, so that the groups' positions describe the end of this batch.
+        while let Some(item) = first.take().or_else(|| queue.try_recv().ok()) {
+            match item {
+                Queued::Response(response) => batch.push(response),
+                Queued::ProgressRequest => progress.requests += 1,
+                Queued::Idle(group) => progress.idle_groups.push(group),
+            }
+        }
+        batch.extend(progress.take_notification(ctx, &watches.borrow())?);
+
+        for response in batch.drain(..) {
+            response.write(ctx, &mut output).await?;
+        }
+        output.flush().await?;
+    }
+}
+
+/// The progress notifications that a stream owes its caller.
+#[derive(Default)]
+struct Progress {
+    /// The number of unanswered requests.
+    requests: usize,
+    idle_groups: Vec<Rc<GroupState>>,
+}
+
+impl Progress {
+    /// Returns a notification for the watches that can have one now. It must be sent after all
+    /// responses that have been queued so far, and before any later one.
+    fn take_notification(
+        &mut self,
+        ctx: &ServerContext,
+        watches: &BTreeMap<i64, Watch>,
+    ) -> Result<Option<QueuedResponse>, Status> {
+        if self.requests == 0 && self.idle_groups.is_empty() {
+            return Ok(None);
+        }
+        let replica = ctx.replica()?;
+        let revision = ctx.with_store(Store::revision)?;
+        // A group is ahead of the store if it has resumed on a server that lags, for example.
+        let is_current = |group: &GroupState| group.continues_at(revision + 1, replica);
+
+        // A periodic notification that cannot be sent is skipped, as in etcd.
+        let mut ids = Vec::new();
+        for idle_group in self.idle_groups.drain(..) {
+            if is_current(&idle_group) {
+                ids.extend(idle_group.ids());
+            }
+        }
+
+        // A request waits for all watches. If many have piled up, they share their answers.
+        let mut groups = watches.values().map(|watch| &*watch.group.state);
+        if self.requests > 0 && groups.all(|group| group.has_ended() || is_current(group)) {
+            ids.extend(std::iter::repeat_n(NO_WATCH, self.requests.min(MAX_QUEUED_RESPONSES)));
+            self.requests = 0;
+        }
+
+        let head = WatchResponse { header: ctx.header(revision), ..WatchResponse::default() };
+        Ok((!ids.is_empty()).then(|| QueuedResponse { head, ids, ..Default::default() }))
     }
 }
 
@@ -258,7 +378,7 @@ impl Stream<'_> {
     async fn send(&self, head: WatchResponse) {
         let response = QueuedResponse { ids: vec![head.watch_id], head, ..Default::default() };
         // If sending fails, the stream is about to end.
-        let _ = self.responses.send(response).await;
+        let _ = self.responses.send(Queued::Response(response)).await;
     }
 
     async fn handle_request(&mut self, request: WatchRequest) -> Result<(), Status> {
@@ -270,9 +390,8 @@ impl Stream<'_> {
         }
 
         if let Some(cancel) = request.cancel_request
-            && let Some(Watch { group, .. }) = self.watches.remove(&cancel.watch_id)
+            && self.watches.borrow().contains_key(&cancel.watch_id)
         {
-            self.leave(&group, cancel.watch_id);
             let header = self.ctx.current_header();
             let watch_id = cancel.watch_id;
             self.send(WatchResponse {
@@ -282,36 +401,15 @@ impl Stream<'_> {
                 ..WatchResponse::default()
             })
             .await;
+            self.leave(watch_id);
         }
 
         if request.progress_request.is_some() {
             self.ctx.authorize(Requirement::Login).await?;
-            let header = self.ctx.header(self.last_sent_revision().await?);
-            self.send(WatchResponse { header, watch_id: NO_WATCH, ..WatchResponse::default() })
-                .await;
+            // If sending fails, the stream is about to end.
+            let _ = self.responses.send(Queued::ProgressRequest).await;
         }
         Ok(())
-    }
-
-    /// Returns the revision up to which all watches have sent their events.
-    async fn last_sent_revision(&self) -> Result<Revision, Status> {
-        // Prepare a question for each watch's group. The iterator sends it only when it is
-        // advanced.
-        let mut replies = self.watches.values().map(|Watch { group, .. }| {
-            let (requester, receiver) = oneshot::channel();
-            // Sending fails if the watch has ended.
-            let _ = group.requests.send(GroupRequest::Progress(requester));
-            receiver
-        });
-
-        // Ask in batches, because waking all groups at once would make Raft's task wait behind
-        // them. Groups that have ended do not answer.
-        let mut lowest = Revision::MAX;
-        while replies.len() > 0 {
-            let batch = join_all(replies.by_ref().take(FIRST_STEP)).await;
-            lowest = batch.into_iter().flatten().fold(lowest, Revision::min);
-        }
-        Ok(lowest.min(self.ctx.with_store(Store::revision)?))
     }
 
     /// Starts a watch and confirms it, or tells the caller why it is refused.
@@ -376,9 +474,9 @@ impl Stream<'_> {
         let from =
             if create.start_revision > 0 { create.start_revision } else { last_revision + 1 };
         let create = WatchCreateRequest { watch_id: ANY_ID, start_revision: 0, ..create };
-        let group = self.join(id, create, keys, caller, from).await;
+        let group = self.join(id, create, keys, caller, from);
         let _counted = Counted::new(&metrics(self.ctx).watchers, 1);
-        self.watches.insert(id, Watch { group, _counted });
+        self.watches.borrow_mut().insert(id, Watch { group, _counted });
         Ok(RequestOutcome::Done)
     }
 
@@ -392,7 +490,7 @@ impl Stream<'_> {
         if !end.is_empty() && end != [0] && start_key >= end {
             return Err("mvcc: watcher range is empty".to_owned());
         }
-        if create.watch_id != ANY_ID && self.watches.contains_key(&create.watch_id) {
+        if create.watch_id != ANY_ID && self.watches.borrow().contains_key(&create.watch_id) {
             return Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
         }
         Ok(())
@@ -400,7 +498,7 @@ impl Stream<'_> {
 
     /// Returns the next ID that the caller has not chosen for a watch itself.
     fn assign_id(&mut self) -> i64 {
-        while self.watches.contains_key(&self.next_id) {
+        while self.watches.borrow().contains_key(&self.next_id) {
             self.next_id += 1;
         }
         let id = self.next_id;
@@ -409,7 +507,7 @@ impl Stream<'_> {
     }
 
     /// Adds a watch to an existing group if possible, or starts a new one.
-    async fn join(
+    fn join(
         &mut self,
         id: i64,
         create: WatchCreateRequest,
@@ -417,45 +515,43 @@ impl Stream<'_> {
         caller: Caller,
         from: Revision,
     ) -> Rc<Group> {
-        // Ask the newest group with the same caller and request. It accepts the watch only if it is
-        // about to send revision `from`.
+        // Try the newest group with the same caller and request.
         let group_key = [labrpc::encode(&caller), create.encode_to_vec()].concat();
-        if let Some(group) = self.groups.get(&group_key) {
-            let (ack, response) = oneshot::channel();
-            if group.requests.send(GroupRequest::Join { id, from, ack }).is_ok()
-                && response.await.is_ok()
-            {
-                return group.clone();
-            }
+        if let Some(group) = self.groups.get(&group_key)
+            && self.ctx.replica().is_ok_and(|replica| group.state.continues_at(from, replica))
+        {
+            group.state.ids.borrow_mut().insert(id);
+            return group.clone();
         }
 
         // Otherwise start a new group. Collect finished tasks first, which the set would keep.
         while self.tasks.try_join_next().is_some() {}
 
-        let ids = Rc::new(RefCell::new([id].into()));
-        let (requests, receiver) = mpsc::unbounded_channel();
+        let state = Rc::new(GroupState {
+            ids: RefCell::new([id].into()),
+            position: RefCell::new(Position::At(Watcher::new(keys, from).for_caller(caller))),
+        });
         let group_task = RunningGroup {
             ctx: self.ctx.clone(),
-            ids: ids.clone(),
+            state: state.clone(),
             create,
             responses: self.responses.clone(),
             room: self.room.clone(),
         };
-        let task = self
-            .tasks
-            .spawn_local(group_task.run(Watcher::new(keys, from).for_caller(caller), receiver));
-        let group = Rc::new(Group { key: group_key.clone(), ids, requests, task });
+        let task = self.tasks.spawn_local(group_task.run());
+        let group = Rc::new(Group { key: group_key.clone(), state, task });
         self.groups.insert(group_key, group.clone());
         group
     }
 
     /// Removes a watch from its group, and stops the group's task if it was the last one.
-    fn leave(&mut self, group: &Rc<Group>, id: i64) {
-        let mut ids = group.ids.borrow_mut();
+    fn leave(&mut self, id: i64) {
+        let Some(Watch { group, .. }) = self.watches.borrow_mut().remove(&id) else { return };
+        let mut ids = group.state.ids.borrow_mut();
         ids.remove(&id);
         if ids.is_empty() {
             group.task.abort();
-            if self.groups.get(&group.key).is_some_and(|newest| Rc::ptr_eq(newest, group)) {
+            if self.groups.get(&group.key).is_some_and(|newest| Rc::ptr_eq(newest, &group)) {
                 self.groups.remove(&group.key);
             }
         }
@@ -480,15 +576,15 @@ enum Batch {
 /// The task of a group.
 struct RunningGroup {
     ctx: ServerContext,
-    ids: Rc<RefCell<BTreeSet<i64>>>,
+    state: Rc<GroupState>,
     create: WatchCreateRequest,
-    responses: mpsc::Sender<QueuedResponse>,
+    responses: mpsc::Sender<Queued>,
     room: Arc<Semaphore>,
 }
 
 impl RunningGroup {
-    /// Forwards events, answers the stream's requests, and sends progress notifications while idle.
-    async fn run(self, mut watcher: Watcher, mut requests: mpsc::UnboundedReceiver<GroupRequest>) {
+    /// Forwards events, and asks for progress notifications while idle.
+    async fn run(self) {
         // The server has been removed from the cluster, and will close the connection.
         let Ok(replica) = self.ctx.replica().cloned() else { return };
         let interval = self.ctx.session.node.settings.etcd_progress_interval;
@@ -496,44 +592,25 @@ impl RunningGroup {
 
         loop {
             tokio::select! {
-                () = watcher.changed() => {
-                    match self.forward(&mut watcher, &replica).await {
-                        Ok(Batch::Handled) => {}
-                        Ok(Batch::Empty) => continue,
+                () = self.state.changed() => {
+                    let position = self.state.position.replace(Position::Moving);
+                    let Position::At(mut watcher) = position else { return };
+                    let batch = match self.forward(&mut watcher, &replica).await {
+                        Ok(batch) => batch,
                         Err(error) => return self.end(error).await,
-                    }
-                    if self.create.progress_notify {
+                    };
+                    self.state.position.replace(Position::At(watcher));
+                    if self.create.progress_notify && matches!(batch, Batch::Handled) {
                         idle_until = Instant::now() + interval;
                     }
                 }
-                Some(request) = requests.recv() => {
-                    self.handle_request(request, watcher.next_revision(&replica));
-                }
                 // The block keeps the timer from being created when it is not needed.
                 () = async move { sleep_until(idle_until).await }, if self.create.progress_notify => {
-                    let revision = self.ctx.with_store(Store::revision).unwrap_or_default();
-                    let header = self.ctx.header(revision.min(watcher.next_revision(&replica) - 1));
-                    let head = WatchResponse { header, ..WatchResponse::default() };
-                    self.queue(QueuedResponse { head, ..Default::default() }).await;
+                    // If sending fails, the stream is about to end.
+                    let _ = self.responses.send(Queued::Idle(self.state.clone())).await;
                     idle_until = Instant::now() + interval;
                 }
             }
-        }
-    }
-
-    /// Answers a request of the stream. The group has queued all events before `next_revision`.
-    fn handle_request(&self, request: GroupRequest, next_revision: Revision) {
-        // Responding fails if the stream has ended.
-        match request {
-            GroupRequest::Progress(requester) => {
-                let _ = requester.send(next_revision - 1);
-            }
-            GroupRequest::Join { id, from, ack } if from == next_revision => {
-                self.ids.borrow_mut().insert(id);
-                let _ = ack.send(());
-            }
-            // Dropping `ack` refuses the watch.
-            GroupRequest::Join { .. } => {}
         }
     }
 
@@ -542,7 +619,7 @@ impl RunningGroup {
         // This fails if the stream is about to end.
         let Ok(slot) = self.responses.reserve().await else { return };
         // Read the IDs only now, so that no event follows the response to a cancellation.
-        slot.send(QueuedResponse { ids: self.ids.borrow().iter().copied().collect(), ..response });
+        slot.send(Queued::Response(QueuedResponse { ids: self.state.ids(), ..response }));
     }
 
     /// Reads the next batch of events as soon as there is room, and queues it.
@@ -551,7 +628,8 @@ impl RunningGroup {
         watcher: &mut Watcher,
         replica: &Replica<NodeMachine>,
     ) -> Result<Batch, WatchError> {
-        let _behind = Counted::new(&metrics(&self.ctx).slow_watchers, self.ids.borrow().len());
+        let _behind =
+            Counted::new(&metrics(&self.ctx).slow_watchers, self.state.ids.borrow().len());
         let room = self.room.clone().acquire_many_owned(BATCH_BYTES as u32).await;
         let mut room = room.expect("the semaphore is never closed");
         let mut events = watcher.read(replica).await?;
@@ -607,5 +685,6 @@ impl RunningGroup {
             ..WatchResponse::default()
         };
         self.queue(QueuedResponse { head, ..Default::default() }).await;
+        self.state.position.replace(Position::Ended);
     }
 }

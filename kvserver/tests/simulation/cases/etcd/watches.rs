@@ -7,10 +7,12 @@ use scenario::Scenario;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub(super) const CASES: &[Scenario] = &[
     case!(1, watches_share_a_stream_and_report_progress),
+    case!(1, progress_waits_for_a_watch_that_catches_up),
+    case!(1, progress_waits_for_the_start_of_a_watch),
     case!(1, a_compacted_watch_ends_and_a_large_response_is_split),
     case!(1, identical_watches_each_receive_exactly_their_own_revisions),
     case!(1, unread_responses_are_not_copied_and_arrive_later),
@@ -25,6 +27,18 @@ async fn put(client: &Client, key: &'static str, value: Vec<u8>) -> i64 {
 
 fn create(stream: &mut Stream, create: WatchCreateRequest) {
     stream.send_message(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
+}
+
+fn request_progress(stream: &mut Stream) {
+    let progress_request = Some(WatchProgressRequest {});
+    stream.send_message(&WatchRequest { progress_request, ..WatchRequest::default() });
+}
+
+/// Returns the watch ID and the revision of the next response, which must report progress.
+async fn next_progress(stream: &mut Stream) -> (i64, i64) {
+    let response = next(stream).await;
+    assert!(response.events.is_empty() && !response.created && !response.canceled);
+    (response.watch_id, response.header.expect("the field is set").revision)
 }
 
 async fn next(stream: &mut Stream) -> WatchResponse {
@@ -49,10 +63,7 @@ async fn watches_share_a_stream_and_report_progress(servers: &Servers) {
     assert_eq!((refusal.watch_id, refusal.created, refusal.canceled), (-1, true, true));
     // Another key has changed, and all watches have received all of their events.
     let last = put(&client, "z", vec![1]).await;
-    stream.send_message(&WatchRequest {
-        progress_request: Some(WatchProgressRequest {}),
-        ..WatchRequest::default()
-    });
+    request_progress(&mut stream);
     let progress = next(&mut stream).await;
     assert_eq!(
         (progress.watch_id, progress.header.expect("the field is set").revision),
@@ -66,6 +77,51 @@ async fn watches_share_a_stream_and_report_progress(servers: &Servers) {
     put(&client, "b", vec![2]).await;
     let response = next(&mut stream).await;
     assert_eq!((response.watch_id, response.events.len()), (5, 1));
+}
+
+async fn progress_waits_for_a_watch_that_catches_up(servers: &Servers) {
+    servers.start_all(|_| {}).await;
+    let client = servers.etcd(1).await;
+    for _ in 0..16 {
+        put(&client, "slow", vec![7; 300_000]).await;
+    }
+    let last = put(&client, "fast", vec![1]).await;
+    let mut stream = client.open("etcdserverpb.Watch/Watch").await;
+    for key in ["fast", "slow"] {
+        create(
+            &mut stream,
+            WatchCreateRequest { key: key.into(), start_revision: 1, ..Default::default() },
+        );
+    }
+    request_progress(&mut stream);
+    request_progress(&mut stream);
+    sleep(Duration::from_secs(1)).await;
+
+    let mut count = 0;
+    while count < 17 {
+        let response = next(&mut stream).await;
+        assert_ne!(response.watch_id, -1, "progress after {count} events");
+        count += response.events.len();
+    }
+    assert_eq!(next_progress(&mut stream).await, (-1, last));
+    assert_eq!(next_progress(&mut stream).await, (-1, last));
+}
+
+/// This is also what a client does that resumes on a server that lags.
+async fn progress_waits_for_the_start_of_a_watch(servers: &Servers) {
+    servers.start_all(|settings| settings.etcd_progress_interval = Duration::from_secs(2)).await;
+    let client = servers.etcd(1).await;
+    let start_revision = put(&client, "other", vec![1]).await + 2;
+    let mut stream = client.open("etcdserverpb.Watch/Watch").await;
+    let request = WatchCreateRequest { key: "k".into(), start_revision, ..Default::default() };
+    create(&mut stream, WatchCreateRequest { progress_notify: true, ..request });
+    assert!(next(&mut stream).await.created);
+    request_progress(&mut stream);
+    timeout(Duration::from_secs(5), next(&mut stream)).await.expect_err("the store is behind");
+
+    let last = put(&client, "other", vec![2]).await;
+    assert_eq!(next_progress(&mut stream).await, (-1, last));
+    assert_eq!(next_progress(&mut stream).await, (0, last));
 }
 
 async fn a_compacted_watch_ends_and_a_large_response_is_split(servers: &Servers) {
@@ -112,6 +168,9 @@ async fn a_compacted_watch_ends_and_a_large_response_is_split(servers: &Servers)
         (cancellation.watch_id, cancellation.canceled, cancellation.compact_revision),
         (1, true, last)
     );
+    // A watch that has ended does not hold up the progress of the others.
+    request_progress(&mut stream);
+    assert_eq!(next_progress(&mut stream).await, (-1, last));
 }
 
 async fn identical_watches_each_receive_exactly_their_own_revisions(servers: &Servers) {
