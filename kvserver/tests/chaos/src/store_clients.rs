@@ -7,7 +7,8 @@ use kv_cluster::protocol::Consistency;
 use kv_cluster::{Failure, Options, StoreClient};
 use kv_store::{Keys, Revision};
 use kv_workload::{
-    Client, Counts, Environment, History, Violation, Watcher, hold_lock, use_keys, write_pairs,
+    Client, Counts, Environment, History, Violation, Watcher, hold_lock, list_keys, use_keys,
+    write_pairs,
 };
 use labrpc::schema::{Node, Stamp};
 use rand::{RngExt, SeedableRng};
@@ -107,6 +108,8 @@ pub(crate) async fn run_clients(
         notes: RefCell::default(),
         history: History::new(&prefix, first_revision),
     };
+    // These servers compact their history by themselves.
+    cluster.history.allow_compaction(Revision::MAX);
 
     let check = async {
         cluster.observe(first_revision)?;
@@ -135,8 +138,9 @@ impl Cluster {
         let watch = async || {
             let mut watcher = Watcher::new(self, &keys);
             while self.pause_randomly(200).await {
-                watcher.poll(&self.connect().await).await;
+                watcher.poll(&self.connect().await).await?;
             }
+            Ok::<(), Violation>(())
         };
         let compete_for_lock = async || {
             let client = self.connect().await;
@@ -145,13 +149,14 @@ impl Cluster {
             }
         };
 
-        let (single_keys, pairs, ..) = tokio::join!(
+        let (single_keys, pairs, lists, watches, _) = tokio::join!(
             try_join_all([1, 2].map(|client| use_keys(self, &keys, client))),
-            try_join_all([3, 4].map(|client| write_pairs(self, &keys, client))),
-            join_all([watch(), watch()]),
+            try_join_all([3, 4].map(|client| write_pairs(self, &keys, client, 70))),
+            list_keys(self, &keys),
+            try_join_all([watch(), watch()]),
             join_all([compete_for_lock(), compete_for_lock(), compete_for_lock()]),
         );
-        single_keys.and(pairs).map(drop)
+        single_keys.and(pairs).and(watches).and(lists)
     }
 
     /// Follows all changes, because old ones are compacted. Returns only if that fails.

@@ -1,14 +1,15 @@
 //! The same requests through the server's own client and through etcd's protocol.
 
 use super::cluster::{Cluster, PASSWORD};
+use crate::world::Machine;
 use bytes::Bytes;
 use kv_cluster::StoreClient;
 use kv_cluster::protocol::Consistency;
 use kv_cluster::tls::ANY_SERVER;
 use kv_node::etcd::messages as etcd;
-use kv_store::{Command, LeaseId, Revision};
-use kv_testing::etcd::Client;
-use kv_workload::{Change, Error, REQUEST_TIMEOUT, execute};
+use kv_store::{Command, Keys, LeaseId, Pair, Read, ReadResult, Revision};
+use kv_testing::etcd::{Client, DEFAULT_WINDOW_BYTES};
+use kv_workload::{Error, REQUEST_TIMEOUT, execute};
 use labrpc::context;
 use prost::Message;
 use std::fmt::Debug;
@@ -17,6 +18,7 @@ use tokio::time::{sleep, timeout};
 
 const NOT_FOUND: u16 = 5;
 const PERMISSION_DENIED: u16 = 7;
+const OUT_OF_RANGE: u16 = 11;
 
 /// A client's connection.
 #[allow(clippy::large_enum_variant, reason = "each client has only one or two")]
@@ -38,11 +40,42 @@ pub(super) fn revision(header: &Option<etcd::ResponseHeader>) -> Revision {
     header.as_ref().map_or(0, |header| header.revision)
 }
 
+/// Returns the fields `key` and `range_end` of a request.
+pub(super) fn key_range(keys: &Keys) -> (Bytes, Bytes) {
+    let end: &[u8] = match keys {
+        Keys::One(_) => &[],
+        Keys::Range(_, end) => end,
+        Keys::From(_) => &[0],
+    };
+    (Bytes::copy_from_slice(keys.first()), Bytes::copy_from_slice(end))
+}
+
+pub(super) fn to_pair(pair: etcd::KeyValue) -> Pair {
+    Pair {
+        key: (&pair.key).into(),
+        value: (&pair.value).into(),
+        created: pair.create_revision,
+        modified: pair.mod_revision,
+        version: pair.version,
+        lease: pair.lease,
+    }
+}
+
 impl Etcd {
     /// Connects to a random member, and logs in.
     pub(super) async fn connect(cluster: &Cluster, user: &str) -> Option<Etcd> {
-        let address =
-            cluster.world.dice.pick(&cluster.member_machines()).settings.borrow().etcd.clone()?;
+        let machine = cluster.world.dice.pick(&cluster.member_machines());
+        Etcd::connect_to(cluster, &machine, user, DEFAULT_WINDOW_BYTES).await
+    }
+
+    /// Connects to this member, which can then send only `window_bytes` of unread responses.
+    pub(super) async fn connect_to(
+        cluster: &Cluster,
+        machine: &Machine,
+        user: &str,
+        window_bytes: u32,
+    ) -> Option<Etcd> {
+        let address = machine.settings.borrow().etcd.clone()?;
         let options = cluster.options(user);
         let (socket, _) =
             timeout(REQUEST_TIMEOUT, labrpc::system::connect(&address)).await.ok()?.ok()?;
@@ -52,8 +85,8 @@ impl Etcd {
             ),
             None => socket,
         };
-        let mut connection =
-            Etcd { client: Client::over(stream).await.ok()?, token: String::new() };
+        let client = Client::with_window(stream, window_bytes).await.ok()?;
+        let mut connection = Etcd { client, token: String::new() };
         if options.credentials.is_some() {
             let login =
                 etcd::AuthenticateRequest { name: user.to_owned(), password: PASSWORD.to_owned() };
@@ -80,6 +113,8 @@ impl Etcd {
             Ok(Ok(response)) => Ok(response),
             Ok(Err((NOT_FOUND, _))) => Err(Error::NoLease),
             Ok(Err((PERMISSION_DENIED, _))) => Err(Error::NotApplied),
+            Ok(Err((OUT_OF_RANGE, text))) if text.contains("compacted") => Err(Error::Compacted),
+            Ok(Err((OUT_OF_RANGE, text))) if text.contains("future") => Err(Error::Future),
             _ => Err(Error::Unknown),
         }
     }
@@ -112,13 +147,25 @@ impl Api {
         }
     }
 
-    pub(super) async fn revoke(&self, lease: LeaseId) -> Result<(), Error> {
+    pub(super) async fn revoke(&self, lease: LeaseId) -> Result<Revision, Error> {
         match self {
-            Api::Native(client) => execute(client, Command::Revoke(lease)).await.map(drop),
+            Api::Native(client) => Ok(execute(client, Command::Revoke(lease)).await?.revision),
             Api::Etcd(client) => {
                 let request = etcd::LeaseRevokeRequest { ID: lease };
+                let response: etcd::LeaseRevokeResponse =
+                    client.call("etcdserverpb.Lease/LeaseRevoke", request).await?;
+                Ok(revision(&response.header))
+            }
+        }
+    }
+
+    pub(super) async fn compact(&self, revision: Revision) -> Result<(), Error> {
+        match self {
+            Api::Native(client) => execute(client, Command::Compact(revision)).await.map(drop),
+            Api::Etcd(client) => {
+                let request = etcd::CompactionRequest { revision, physical: false };
                 client
-                    .call::<etcd::LeaseRevokeResponse>("etcdserverpb.Lease/LeaseRevoke", request)
+                    .call::<etcd::CompactionResponse>("etcdserverpb.KV/Compact", request)
                     .await
                     .map(drop)
             }
@@ -190,28 +237,68 @@ impl kv_workload::Client for Api {
         }
     }
 
-    async fn get(
+    async fn put_all(
         &self,
-        key: &str,
-        consistency: Consistency,
-    ) -> Result<(Revision, Option<Change>), Error> {
+        keys: &[String],
+        values: &[String],
+        lease: LeaseId,
+    ) -> Result<(Revision, Vec<Pair>), Error> {
         match self {
-            Api::Native(client) => client.get(key, consistency).await,
+            Api::Native(client) => client.put_all(keys, values, lease).await,
             Api::Etcd(client) => {
+                let mut txn = etcd::TxnRequest::default();
+                for (key, value) in keys.iter().zip(values) {
+                    let request_put = Some(etcd::PutRequest {
+                        key: bytes(key),
+                        value: bytes(value),
+                        lease,
+                        prev_kv: true,
+                        ..Default::default()
+                    });
+                    txn.success.push(etcd::RequestOp { request_put, ..Default::default() });
+                }
+                let etcd::TxnResponse { header, responses, .. } =
+                    client.call("etcdserverpb.KV/Txn", txn).await?;
+                let previous = responses.into_iter().filter_map(|put| put.response_put?.prev_kv);
+                Ok((revision(&header), previous.map(to_pair).collect()))
+            }
+        }
+    }
+
+    async fn delete_all(&self, prefix: &str) -> Result<(Revision, Vec<Pair>), Error> {
+        match self {
+            Api::Native(client) => client.delete_all(prefix).await,
+            Api::Etcd(client) => {
+                let (key, range_end) = key_range(&Keys::with_prefix(prefix.as_bytes()));
+                let request = etcd::DeleteRangeRequest { key, range_end, prev_kv: true };
+                let etcd::DeleteRangeResponse { header, prev_kvs, .. } =
+                    client.call("etcdserverpb.KV/DeleteRange", request).await?;
+                Ok((revision(&header), prev_kvs.into_iter().map(to_pair).collect()))
+            }
+        }
+    }
+
+    async fn read(
+        &self,
+        read: &Read,
+        consistency: Consistency,
+    ) -> Result<(Revision, ReadResult), Error> {
+        match self {
+            Api::Native(client) => client.read(read, consistency).await,
+            Api::Etcd(client) => {
+                let (key, range_end) = key_range(&read.keys);
                 let request = etcd::RangeRequest {
-                    key: bytes(key),
+                    key,
+                    range_end,
+                    revision: read.revision.unwrap_or(0),
+                    limit: read.limit.unwrap_or(0) as i64,
                     serializable: consistency == Consistency::Stale,
                     ..Default::default()
                 };
-                let response: etcd::RangeResponse =
+                let etcd::RangeResponse { header, kvs, more, count } =
                     client.call("etcdserverpb.KV/Range", request).await?;
-                Ok((
-                    revision(&response.header),
-                    response
-                        .kvs
-                        .first()
-                        .map(|pair| Change::put(pair.mod_revision, key, &pair.value)),
-                ))
+                let pairs = kvs.into_iter().map(to_pair).collect();
+                Ok((revision(&header), ReadResult { pairs, more, count: count as u64 }))
             }
         }
     }

@@ -1,15 +1,14 @@
-//! The clients that write, read and watch keys, and those that test permissions.
+//! The clients that write and read keys, and those that test permissions.
 
-use super::api::{Api, Etcd, bytes};
+use super::api::Api;
 use super::cluster::{Cluster, GUEST, failure, violated};
-use super::{locks, spawn_client};
+use super::{leases, locks, spawn_client, watches};
 use crate::world::Machine;
 use kv_cluster::auth::AuthRequest;
 use kv_cluster::protocol::{ClientIdLease, Consistency};
-use kv_node::etcd::messages as etcd;
 use kv_store::Keys;
 use kv_store::auth::{Access, AuthChange, Permission, ROOT};
-use kv_workload::{Change, Client, Environment, History, Watcher, text};
+use kv_workload::{Client, Environment, History};
 use kvclient::Patience;
 use kvclient::protocol::KvCall;
 use labrpc::context;
@@ -18,9 +17,9 @@ use scenario::ScenarioResult;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-const PREFIX: &str = "key/";
+pub(super) const PREFIX: &str = "key/";
 
 /// Starts the clients that this seed has chosen.
 pub(super) fn start(cluster: &Rc<Cluster>) {
@@ -29,7 +28,13 @@ pub(super) fn start(cluster: &Rc<Cluster>) {
         spawn_client(cluster, number, use_keys(cluster.clone(), number));
     }
     if dice.percent(50) {
-        spawn_client(cluster, 3, watch(cluster.clone()));
+        spawn_client(cluster, 1, write_pairs(cluster.clone(), 3));
+    }
+    if dice.percent(50) {
+        spawn_client(cluster, 2, list_keys(cluster.clone()));
+    }
+    if dice.percent(60) {
+        spawn_client(cluster, 3, watches::watch(cluster.clone()));
     }
     if dice.percent(40) {
         let host = cluster.world.sim.start(Node::Client(4));
@@ -39,7 +44,10 @@ pub(super) fn start(cluster: &Rc<Cluster>) {
         spawn_client(cluster, 5, lose_permissions(cluster.clone()));
     }
     for holder in 0..dice.pick(&[0, 0, 1, 6]) {
-        spawn_client(cluster, 6, locks::hold_leases(cluster.clone(), holder));
+        spawn_client(cluster, 6, leases::hold_leases(cluster.clone(), holder));
+    }
+    if dice.percent(30) {
+        spawn_client(cluster, 6, leases::attach_keys(cluster.clone()));
     }
     if dice.percent(40) {
         for number in 7..=9 {
@@ -88,6 +96,14 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
     kv_workload::use_keys(&*cluster, PREFIX, client).await.map_err(violated)
 }
 
+async fn write_pairs(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
+    kv_workload::write_pairs(&*cluster, PREFIX, client, 1_000).await.map_err(violated)
+}
+
+async fn list_keys(cluster: Rc<Cluster>) -> ScenarioResult {
+    kv_workload::list_keys(&*cluster, PREFIX).await.map_err(violated)
+}
+
 /// Uses the labs' protocol, whose operations the judge checks.
 async fn use_sessions(cluster: Rc<Cluster>, host: Rc<dyn labrpc::Host>) -> ScenarioResult {
     let dice = &cluster.world.dice;
@@ -111,67 +127,6 @@ async fn use_sessions(cluster: Rc<Cluster>, host: Rc<dyn labrpc::Host>) -> Scena
         let _ = client.operate(call).await;
     }
     Ok(())
-}
-
-/// Watches the keys, and resumes after every interruption, with either protocol.
-async fn watch(cluster: Rc<Cluster>) -> ScenarioResult {
-    let mut watcher = Watcher::new(&*cluster, PREFIX);
-    while cluster.pause_randomly(200).await {
-        match cluster.connect().await {
-            Api::Native(client) => watcher.poll(&client).await,
-            Api::Etcd(client) => {
-                _ = timeout(Duration::from_secs(4), watch_stream(&cluster, &client, &mut watcher))
-                    .await;
-            }
-        }
-    }
-    Ok(())
-}
-
-async fn watch_stream(
-    cluster: &Cluster,
-    client: &Etcd,
-    watcher: &mut Watcher<'_, Cluster>,
-) -> Option<()> {
-    let mut stream =
-        client.client.try_open("etcdserverpb.Watch/Watch", &client.metadata()).await.ok()?;
-    let create = etcd::WatchCreateRequest {
-        key: bytes(PREFIX),
-        range_end: bytes("key0"),
-        start_revision: watcher.from,
-        ..Default::default()
-    };
-    stream.send_message(&etcd::WatchRequest { create_request: Some(create), ..Default::default() });
-    loop {
-        let response: etcd::WatchResponse = stream.next().await.ok()??;
-        if response.compact_revision > 0 {
-            watcher.skip_ahead();
-        }
-        let to_change = |event: &etcd::Event| {
-            let pair = event.kv.clone().unwrap_or_default();
-            Change {
-                revision: pair.mod_revision,
-                key: text(&pair.key),
-                value: (event.r#type == 0).then(|| text(&pair.value)),
-            }
-        };
-        let changes: Vec<Change> = response.events.iter().map(to_change).collect();
-        match changes.last() {
-            _ if response.canceled => return None,
-            Some(last) => watcher.receive(last.revision, changes),
-            // A progress notification promises that nothing is missing up to its revision.
-            None if !response.created => {
-                watcher.receive(super::api::revision(&response.header), changes)
-            }
-            None => {}
-        }
-        if cluster.world.dice.percent(20) {
-            stream.send_message(&etcd::WatchRequest {
-                progress_request: Some(Default::default()),
-                ..Default::default()
-            });
-        }
-    }
 }
 
 /// Gives the guest a permission and takes it away again. From then on, her open connection must not

@@ -109,6 +109,7 @@ impl Cluster {
             trailing_entries: if self.setup.replays_at_startup { 8 } else { u64::MAX },
             memory_quota: self.setup.ballast.map(|_| QUOTA_BYTES),
             max_entries: 16,
+            etcd_progress_interval: super::watches::PROGRESS_INTERVAL,
             audit: self.setup.has_users && self.setup.size > 3,
             ..settings(id, size)
         };

@@ -7,7 +7,6 @@ use crate::world::Machine;
 use kv_cluster::protocol::Consistency;
 use kv_node::Settings;
 use kv_store::{Done, Keys, Read, Revision};
-use kv_workload::{Change, text};
 use scenario::ScenarioResult;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -111,15 +110,10 @@ impl Cluster {
                 self.world.note(format!("{} has revision {}", machine.node(), answer.revision));
             self.history.observe(floor, answer.revision - 1, false, at).map_err(violated)?;
             let Done::Read(actual) = answer.done else { unreachable!("a read returns pairs") };
-            let actual: Vec<_> = actual
-                .pairs
-                .iter()
-                .map(|pair| (text(&pair.key), Some(text(&pair.value))))
-                .collect();
-            let state = self.history.state("key/", revision).into_iter();
-            let mut expected: Vec<_> =
-                state.map(|Change { key, value, .. }| (key, value)).collect();
-            expected.sort();
+            let actual = actual.pairs;
+            let mut expected = self.history.state("key/", revision);
+            // The leases in a backup go on to expire.
+            expected.retain(|pair| pair.lease == 0 || actual.contains(pair));
             if actual != expected {
                 let message = format!(
                     "In the new cluster, {} has {actual:?} instead of {expected:?}.",

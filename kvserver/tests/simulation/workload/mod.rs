@@ -8,16 +8,20 @@
 mod api;
 mod clients;
 mod cluster;
+mod compactions;
 mod disasters;
+mod hashes;
+mod leases;
 mod locks;
 mod operator;
 mod quota;
 mod slow;
+mod watches;
 
 use crate::world::{HUNG, Phase, REPLAY_EXEMPTIONS, simulate_with_exemptions};
 use adversary::{Adversary, Dice, Target};
 use cluster::{Cluster, Setup, failure};
-use futures::future::join;
+use futures::future::{join, join3};
 use labrpc::schema::{Action, Node, Server};
 use scenario::{Run, Scenario, ScenarioResult};
 use std::io::Write;
@@ -81,7 +85,10 @@ async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
         let duration_ms = cluster.adversary.attack();
         let attack = async {
             let fill = quota::fill(&cluster, duration_ms);
-            let ((), is_full) = join(attack_machines(&cluster, duration_ms), fill).await;
+            let compact = compactions::compact_during_attack(&cluster, duration_ms);
+            let ((), is_full, compaction_result) =
+                join3(attack_machines(&cluster, duration_ms), fill, compact).await;
+            compaction_result?;
             heal(&cluster, is_full).await
         };
         let (attack_result, operator_result) = join(attack, operator::run_task(&cluster)).await;
@@ -93,6 +100,9 @@ async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
     slow::maybe_inject_slow_fault(&cluster).await?;
     clients::stop(&cluster).await?;
     cluster.audit().await?;
+    watches::await_progress(&cluster).await?;
+    leases::await_expiry(&cluster).await?;
+    hashes::compare(&cluster).await?;
     disasters::maybe_inject_disaster(&cluster).await?;
     supervisor.abort();
     Ok(())

@@ -1,7 +1,9 @@
 //! What operators do to a running cluster, including the mistakes that the servers must refuse.
 
+use super::api::Api;
 use super::cluster::violated;
 use super::cluster::{Cluster, SPARE_MACHINES, failure};
+use super::compactions::compact;
 use crate::world::{MAX_MACHINES, Machine, Phase};
 use kv_cluster::{NodeClient, Options, StoreClient};
 use kv_store::Command;
@@ -30,8 +32,9 @@ pub(super) async fn run_task(cluster: &Cluster) -> ScenarioResult {
         6 => cluster.back_up().await,
         _ => {
             let client = cluster.root(&[machine.address()]);
+            let api = Api::Native(cluster.root(&[machine.address()]));
             // These may fail, but must do no harm.
-            let _ = client.execute(&Command::Compact(cluster.history.last())).await;
+            let _ = compact(cluster, &api, cluster.history.last()).await;
             let _ = client.ask(async |node| node.snapshot(context()).await).await;
             let _ = client
                 .ask(async |node| node.transfer(context(), Some(Server(machine.number))).await)

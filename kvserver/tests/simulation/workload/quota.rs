@@ -1,6 +1,8 @@
 //! Fills the store to its memory quota during an attack, and repairs it as the manual says.
 
+use super::api::Api;
 use super::cluster::Cluster;
+use super::compactions::compact;
 use futures::future::join_all;
 use kv_store::{
     Command, Compare, Delete, Done, Keys, LeaseId, MAX_OPERATIONS, Operand, Operation, Relation,
@@ -13,7 +15,7 @@ use scenario::ScenarioResult;
 pub(super) const QUOTA_BYTES: u64 = 256 << 10;
 /// The key on which the writes depend, and the prefix of their keys.
 const KEY: &str = "ballast";
-const LEASE: LeaseId = 0xba11a57;
+pub(super) const LEASE: LeaseId = 0xba11a57;
 /// With this many transactions of tiny keys, even their deletions alone exceed the quota.
 const TRANSACTIONS: usize = 24;
 
@@ -95,9 +97,9 @@ pub(super) async fn repair(cluster: &Cluster, is_full: bool) -> ScenarioResult {
 
     // The checks need the history before it is compacted.
     cluster.audit().await?;
-    let compact = async || match root().execute(&Command::Compact(cluster.history.last())).await {
-        Err(error) if !error.to_string().contains("compacted") => Err(error),
-        _ => Ok(()),
+    let attempt = async || {
+        let result = compact(cluster, &Api::Native(root()), cluster.history.last()).await;
+        result.map_err(|error| format!("{error:?}"))
     };
-    cluster.retry("compact the history", compact).await
+    cluster.retry("compact the history", attempt).await
 }

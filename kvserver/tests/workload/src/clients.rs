@@ -1,12 +1,15 @@
-//! The clients that write, read and watch keys, and hold locks.
+//! The clients that write keys and hold locks.
 
 use crate::Environment;
-use crate::client::{Client, Error, execute, put};
-use crate::history::{Change, Claim, Violation, text};
+use crate::claim::Claim;
+use crate::client::{Client, Error};
+use crate::history::Violation;
+use crate::model::{Change, text};
+use kv_cluster::StoreClient;
 use kv_cluster::lock::{LockRequest, with_lock};
-use kv_cluster::protocol::{Consistency, Events};
-use kv_cluster::{Failure, StoreClient};
-use kv_store::{Command, Keys, Operation, Revision, Txn};
+use kv_cluster::protocol::Consistency;
+use kv_store::{LeaseId, Pair, Revision};
+use labrpc::schema::Stamp;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::time::Duration;
@@ -33,7 +36,12 @@ pub async fn use_keys(
         let last_modified = mod_revisions.get(&key).copied().unwrap_or(0);
 
         let write_claim = |revision, value: Option<&String>| {
-            Claim::Written(Change { revision, key: key.clone(), value: value.cloned() })
+            Claim::Written(vec![Change {
+                revision,
+                key: key.clone(),
+                value: value.cloned(),
+                lease: 0,
+            }])
         };
         let compare_claim = |revision, is_equal| Claim::Compared {
             key: key.clone(),
@@ -41,7 +49,7 @@ pub async fn use_keys(
             modified: last_modified,
             is_equal,
         };
-        let state_claim = |(revision, last)| Claim::State { key: key.clone(), revision, last };
+        let state_claim = |(revision, pair)| Claim::State { key: key.clone(), revision, pair };
 
         let kind =
             cluster.pick(&["put", "put", "swap", "compare", "get", "get", "get stale", "delete"]);
@@ -113,85 +121,105 @@ pub async fn use_keys(
     Ok(())
 }
 
-/// Writes two keys under the prefix in each transaction, so that a partial one is detected.
+/// Writes or deletes two keys under the prefix in each request, so that a partial one is detected.
 pub async fn write_pairs(
-    cluster: &impl Environment<Client = StoreClient>,
+    cluster: &impl Environment,
     prefix: &str,
     client: u32,
+    max_pause_ms: u64,
 ) -> Result<(), Violation> {
-    let history = cluster.history();
-    let connection = cluster.connect().await;
+    let mut api = cluster.connect().await;
     let mut count = 0;
-    while cluster.pause_randomly(70).await {
+    while cluster.pause_randomly(max_pause_ms).await {
         count += 1;
-        let pair = cluster.draw(0..=4);
-        let keys = ["a", "b"].map(|half| format!("{prefix}{pair}/{half}"));
-        let values = ["a", "b"].map(|half| format!("c{client}/{count}{half}"));
-        let puts = keys.iter().zip(&values).map(|(key, value)| put(key, value, 0));
-        let txn = Txn { success: puts.collect(), ..Txn::default() };
-
-        let floor = history.floor();
-        let result = execute(&connection, Command::Do(Operation::Txn(txn))).await;
-        let result = result.map(|answer| answer.revision);
-        let at = cluster.note(format!("write {keys:?} ({values:?}): {result:?}"));
-
-        for (key, value) in keys.iter().zip(&values) {
-            let claim = match result {
-                Ok(revision) => Claim::Written(Change::put(revision, key, value.as_bytes())),
-                Err(error) => Claim::AtMost(value.clone(), usize::from(error == Error::Unknown)),
-            };
-            history.claim(claim, at);
-        }
-        match result {
-            Ok(revision) => history.observe(floor, revision, true, at)?,
-            Err(_) => history.claim(Claim::Together(values), at),
+        let pair = format!("{prefix}pair{}/", cluster.draw(1..=2));
+        let is_confirmed = if cluster.draw(1..=4) == 1 {
+            delete_pair(cluster, &api, &pair).await?
+        } else {
+            put_pair(cluster, &api, &pair, &format!("c{client}/{count}"), 0).await?
+        };
+        if !is_confirmed {
+            api = cluster.connect().await;
         }
     }
     Ok(())
 }
 
-/// A watch on a prefix, which can resume on any connection.
-pub struct Watcher<'a, E> {
-    cluster: &'a E,
-    prefix: &'a str,
-    /// The first revision that has not been received.
-    pub from: Revision,
+fn halves(name: &str) -> [String; 2] {
+    ["a", "b"].map(|half| format!("{name}{half}"))
 }
 
-impl<'a, E: Environment> Watcher<'a, E> {
-    /// Starts after the newest revision that a client has seen.
-    pub fn new(cluster: &'a E, prefix: &'a str) -> Self {
-        Watcher { cluster, prefix, from: cluster.history().floor().revision + 1 }
-    }
+/// Writes the keys `a` and `b` under a prefix in one transaction. The value must be unique. Returns
+/// whether the write was confirmed.
+pub async fn put_pair(
+    cluster: &impl Environment,
+    api: &impl Client,
+    prefix: &str,
+    value: &str,
+    lease: LeaseId,
+) -> Result<bool, Violation> {
+    let history = cluster.history();
+    let keys = halves(prefix);
+    let values = halves(value);
+    let floor = history.floor();
+    let result = api.put_all(&keys, &values, lease).await;
+    let outcome = result.as_ref().map(|(revision, _)| revision);
+    let at = cluster.note(format!("write {keys:?} ({values:?}, lease {lease}): {outcome:?}"));
 
-    /// Continues after the newest revision that a client has seen, because of a compaction.
-    pub fn skip_ahead(&mut self) {
-        *self = Watcher::new(self.cluster, self.prefix);
-    }
-
-    /// Records that these are all changes up to and including revision `to`.
-    pub fn receive(&mut self, to: Revision, changes: Vec<Change>) {
-        let Watcher { cluster, prefix, from } = *self;
-        let at =
-            cluster.note(format!("watch: {} events in revisions {from} to {to}", changes.len()));
-        cluster
-            .history()
-            .claim(Claim::Watched { prefix: prefix.to_owned(), from, to, changes }, at);
-        self.from = (to + 1).max(from);
-    }
-
-    /// Asks for events ten times with the server's own protocol, or until a request fails.
-    pub async fn poll(&mut self, client: &StoreClient) {
-        let keys = Keys::with_prefix(self.prefix.as_bytes());
-        for _ in 0..10 {
-            match client.events(&keys, Some(self.from), 1_000).await {
-                Ok(Events { events, next }) => {
-                    self.receive(next - 1, events.iter().map(Change::from).collect())
-                }
-                Err(Failure::No(_)) => self.skip_ahead(),
-                Err(_) => break,
-            }
+    match &result {
+        Ok((revision, previous)) => {
+            history.observe(floor, *revision, true, at)?;
+            let change = |half: usize| Change {
+                lease,
+                ..Change::put(*revision, &keys[half], &values[half])
+            };
+            history.claim(Claim::Written(vec![change(0), change(1)]), at);
+            claim_pair(cluster, prefix, revision - 1, previous, at);
         }
+        Err(error) => {
+            let limit = usize::from(*error == Error::Unknown);
+            history.claim(Claim::AtMost(values[0].clone(), limit), at);
+            history.claim(Claim::Together(values), at);
+        }
+    }
+    Ok(result.is_ok())
+}
+
+/// Deletes what [`put_pair`] writes. Returns whether that was confirmed.
+async fn delete_pair(
+    cluster: &impl Environment,
+    api: &impl Client,
+    prefix: &str,
+) -> Result<bool, Violation> {
+    let history = cluster.history();
+    let floor = history.floor();
+    let result = api.delete_all(prefix).await;
+    let outcome = result.as_ref().map(|(revision, _)| revision);
+    let at = cluster.note(format!("delete the prefix {prefix}: {outcome:?}"));
+    let Ok((revision, previous)) = result else { return Ok(false) };
+
+    history.observe(floor, revision, !previous.is_empty(), at)?;
+    if previous.is_empty() {
+        claim_pair(cluster, prefix, revision, &[], at);
+    } else {
+        let changes = halves(prefix).map(|key| Change::delete(revision, &key));
+        history.claim(Claim::Written(changes.into()), at);
+        claim_pair(cluster, prefix, revision - 1, &previous, at);
+    }
+    Ok(true)
+}
+
+/// Claims that the two keys under the prefix had these pairs at this revision.
+fn claim_pair(
+    cluster: &impl Environment,
+    prefix: &str,
+    revision: Revision,
+    pairs: &[Pair],
+    at: Stamp,
+) {
+    for key in halves(prefix) {
+        let pair = pairs.iter().find(|pair| text(&pair.key) == key).cloned();
+        cluster.history().claim(Claim::State { key, revision, pair }, at);
     }
 }
 

@@ -4,11 +4,12 @@
 //! state at its revision, and no revision is older than one that had been confirmed before the
 //! request began.
 
+use crate::claim::{Claim, Verdict};
+use crate::model::{Change, Model};
 use kv_cluster::protocol::Events;
-use kv_store::{Event, Revision};
+use kv_store::{Pair, Revision};
 use labrpc::schema::Stamp;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 
 /// A response that a correct store cannot give.
 #[derive(Debug)]
@@ -23,7 +24,7 @@ pub struct Violation {
     pub loses_data: bool,
 }
 
-fn failure(
+pub(crate) fn failure(
     message: String,
     expected: &'static str,
     witnesses: impl IntoIterator<Item = Stamp>,
@@ -31,54 +32,13 @@ fn failure(
     Violation { message, expected, witnesses: witnesses.into_iter().collect(), loses_data: false }
 }
 
-/// The change of one key. A deletion has no value.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    /// When it was made.
-    pub revision: Revision,
-    /// The key.
-    pub key: String,
-    /// The new value.
-    pub value: Option<String>,
-}
-
-impl Change {
-    /// Returns a change that writes a value.
-    pub fn put(revision: Revision, key: &str, value: &[u8]) -> Change {
-        Change { revision, key: key.to_owned(), value: Some(text(value)) }
-    }
-}
-
-/// Converts a key or a value.
-pub fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
-impl From<&Event> for Change {
-    fn from(event: &Event) -> Change {
-        let value = if let Event::Put(pair, _) = event { Some(text(&pair.value)) } else { None };
-        Change { revision: event.revision(), key: text(event.key()), value }
-    }
-}
-
-/// What a response says about the history.
-#[derive(Debug)]
-#[allow(missing_docs, reason = "each variant describes its fields")]
-pub enum Claim {
-    /// This change was made, and no other one has its value.
-    Written(Change),
-    /// This value is written at most this many times.
-    AtMost(String, usize),
-    /// Both values are written in the same revision, or neither is written.
-    Together([String; 2]),
-    /// At this revision, the key's last change was this one, if it exists.
-    State { key: String, revision: Revision, last: Option<Change> },
-    /// At this revision, the key was or was not last modified at `modified`.
-    Compared { key: String, revision: Revision, modified: Revision, is_equal: bool },
-    /// These are all changes under the prefix, from one revision up to and including another.
-    Watched { prefix: String, from: Revision, to: Revision, changes: Vec<Change> },
-    /// At some time, this key was the oldest under the prefix.
-    Locked { prefix: String, key: String },
+/// What is known about the oldest revision that the store still has.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Compacted {
+    /// The highest compaction that has been confirmed.
+    pub at_least: Revision,
+    /// The highest compaction that may have happened.
+    pub at_most: Revision,
 }
 
 /// How much the claims cover.
@@ -105,9 +65,8 @@ pub struct RevisionFloor {
 pub struct History {
     prefix: String,
     last: Cell<Revision>,
-    changes: RefCell<Vec<Change>>,
-    /// The revisions in which each value was written.
-    writes: RefCell<BTreeMap<String, Vec<Revision>>>,
+    model: RefCell<Model>,
+    compacted: Cell<Compacted>,
     floor: Cell<RevisionFloor>,
     claims: RefCell<Vec<(Claim, Stamp)>>,
 }
@@ -146,14 +105,7 @@ impl History {
 
             self.last.set(change.revision);
             if change.key.starts_with(&self.prefix) {
-                if let Some(value) = &change.value {
-                    self.writes
-                        .borrow_mut()
-                        .entry(value.clone())
-                        .or_default()
-                        .push(change.revision);
-                }
-                self.changes.borrow_mut().push(change);
+                self.model.borrow_mut().apply(change);
             }
         }
         Ok(())
@@ -201,8 +153,8 @@ impl History {
         let mut counts = Counts::default();
         for (claim, _) in self.claims.borrow().iter() {
             match claim {
-                Claim::Written(_) => counts.writes += 1,
-                Claim::Watched { changes, .. } => counts.watched_events += changes.len(),
+                Claim::Written(changes) => counts.writes += changes.len(),
+                Claim::Watched { events, .. } => counts.watched_events += events.len(),
                 Claim::Locked { .. } => counts.locks += 1,
                 _ => {}
             }
@@ -210,150 +162,68 @@ impl History {
         counts
     }
 
-    /// Returns the last change of every key that exists at this revision, oldest key first.
-    pub fn state(&self, prefix: &str, revision: Revision) -> Vec<Change> {
-        let mut state = Vec::new();
-        let changes = self.changes.borrow();
-        for change in changes
-            .iter()
-            .filter(|change| change.revision <= revision && change.key.starts_with(prefix))
-        {
-            apply(&mut state, change);
-        }
-        state.into_iter().cloned().collect()
+    /// Returns the pairs under a prefix at this revision, in key order.
+    pub fn state(&self, prefix: &str, revision: Revision) -> Vec<Pair> {
+        self.model.borrow().list(prefix, revision)
     }
 
-    fn last_change(&self, key: &str, revision: Revision) -> Option<Change> {
-        let changes = self.changes.borrow();
-        let earlier_changes =
-            &changes[..changes.partition_point(|change| change.revision <= revision)];
-        earlier_changes
-            .iter()
-            .rfind(|change| change.key == key)
-            .filter(|change| change.value.is_some())
-            .cloned()
+    /// Returns how far the store has been compacted by now.
+    pub fn compacted(&self) -> Compacted {
+        self.compacted.get()
     }
 
-    /// Checks the claims about known revisions. A value that must not be written is checked again
-    /// next time.
+    /// Records that the store may be compacted up to this revision from now on.
+    pub fn allow_compaction(&self, revision: Revision) {
+        let known = self.compacted();
+        self.compacted.set(Compacted { at_most: known.at_most.max(revision), ..known });
+    }
+
+    /// Records that the store has confirmed a compaction.
+    pub fn confirm_compaction(&self, revision: Revision) {
+        let known = self.compacted();
+        self.compacted.set(Compacted { at_least: known.at_least.max(revision), ..known });
+    }
+
+    /// Checks the claims, and keeps those that later changes can still contradict.
     pub fn check_claims(&self) -> Result<(), Violation> {
         for (claim, at) in self.claims.take() {
-            match self.contradiction(&claim) {
-                Some(Some(message)) => {
+            match claim.judge(&self.model.borrow(), self.last()) {
+                Verdict::Holds => {}
+                Verdict::Open => self.claim(claim, at),
+                Verdict::Contradicted(message) => {
                     let violation =
                         failure(message, "All responses should agree with one history.", [at]);
                     return Err(Violation { loses_data: true, ..violation });
                 }
-                Some(None) if !matches!(claim, Claim::AtMost(..) | Claim::Together(_)) => {}
-                _ => self.claim(claim, at),
             }
         }
         Ok(())
-    }
-
-    /// Returns `None` if the history does not reach far enough yet.
-    fn contradiction(&self, claim: &Claim) -> Option<Option<String>> {
-        let changes = self.changes.borrow();
-        let require_known = |revision: Revision| (revision <= self.last()).then_some(());
-        let writes = self.writes.borrow();
-        let written_in = |value: &String| writes.get(value).map_or(&[][..], Vec::as_slice);
-        let between = |from: Revision, to: Revision| {
-            let later = &changes[changes.partition_point(|change| change.revision < from)..];
-            &later[..later.partition_point(|change| change.revision <= to)]
-        };
-        Some(match claim {
-            Claim::Written(change) => {
-                require_known(change.revision)?;
-                let is_present = between(change.revision, change.revision).contains(change) && change.value.as_ref().is_none_or(|value| written_in(value).len() == 1);
-                (!is_present).then(|| {
-                    format!("A confirmed write is not in the history exactly once: {change:?}.")
-                })
-            }
-            Claim::AtMost(value, limit) => {
-                let count = written_in(value).len();
-                (count > *limit).then(|| {
-                    format!(
-                        "The value {value} was written {count} times, but its response allows \
-                         {limit}."
-                    )
-                })
-            }
-            Claim::Together([first, second]) => (written_in(first) != written_in(second)).then(|| {
-                format!("A transaction was applied in part: {first} was written in the revisions {:?}, but {second} in {:?}.", written_in(first), written_in(second))
-            }),
-            Claim::State { key, revision, last } => {
-                let actual = require_known(*revision).map(|()| self.last_change(key, *revision))?;
-                (actual != *last).then(|| {
-                    format!(
-                        "A read at revision {revision} returned {last:?} instead of {actual:?}."
-                    )
-                })
-            }
-            Claim::Compared { key, revision, modified, is_equal } => {
-                let actual = require_known(*revision)
-                    .map(|()| self.last_change(key, *revision))?
-                    .map_or(0, |last| last.revision);
-                ((actual == *modified) != *is_equal).then(|| {
-                    format!(
-                        "At revision {revision}, {key} had been modified at {actual}, but \
-                         comparing that with {modified} gave {is_equal}."
-                    )
-                })
-            }
-            Claim::Watched { prefix, from, to, changes: seen } => {
-                require_known(*to)?;
-                let is_watched = |change: &&Change| change.key.starts_with(prefix);
-let actual: Vec<&Change> = between(*from, *to).iter().filter(is_watched).collect();
-                let revisions_of = |changes: Vec<&Change>| {
-                    changes.iter().map(|change| change.revision).collect::<Vec<_>>()
-                };
-                (!seen.iter().eq(actual.iter().copied())).then(|| {
-                    format!(
-                        "A watch returned the revisions {:?} instead of {:?}.",
-                        revisions_of(seen.iter().collect()),
-                        revisions_of(actual)
-                    )
-                })
-            }
-            Claim::Locked { prefix, key } => {
-                let mut queue = Vec::new();
-                let mut was_first = false;
-                for change in changes.iter().filter(|change| change.key.starts_with(prefix)) {
-                    apply(&mut queue, change);
-                    was_first = queue.first().is_some_and(|first| first.key == *key);
-if was_first { break; }
-                }
-                if !was_first {
-                    changes.iter().find(|change| change.key == *key && change.value.is_none())?;
-                }
-                (!was_first).then(|| {
-                    format!(
-                        "A client entered the critical section, although its key {key} was never \
-                         first in the queue."
-                    )
-                })
-            }
-        })
-    }
-}
-
-fn apply<'a>(state: &mut Vec<&'a Change>, change: &'a Change) {
-    match (state.iter().position(|last| last.key == change.key), &change.value) {
-        (Some(index), Some(_)) => state[index] = change,
-        (Some(index), None) => _ = state.remove(index),
-        (None, _) => state.push(change),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kv_store::{Event, ReadResult};
     use labrpc::schema::Node;
 
     const AT: Stamp = Stamp { node: Node::Run, inc: 1, seq: 1 };
 
     fn put(revision: Revision, key: &str, value: &str) -> Change {
-        Change::put(revision, key, value.as_bytes())
+        Change::put(revision, key, value)
+    }
+
+    /// The pairs that the first changes under `k/` write.
+    fn pairs() -> [Pair; 3] {
+        let pair = |key: &str, value: &str, modified, version| Pair {
+            key: key.into(),
+            value: value.into(),
+            created: 2,
+            modified,
+            version,
+            lease: 0,
+        };
+        [pair("k/a", "x1", 2, 1), pair("k/b", "x2", 2, 1), pair("k/a", "y1", 4, 2)]
     }
 
     /// A transaction, another key's write, and two clients in a lock's queue.
@@ -365,7 +235,7 @@ mod tests {
             put(4, "k/a", "y1"),
             put(5, "k/lock/1", ""),
             put(6, "k/lock/2", ""),
-            Change { revision: 7, key: "k/lock/2".to_owned(), value: None },
+            Change::delete(7, "k/lock/2"),
         ]
     }
 
@@ -378,13 +248,40 @@ mod tests {
 
     #[test]
     fn lost_duplicate_and_partial_events_are_found() {
+        let [a, b, new_a] = pairs();
+        let all = [Event::Put(a.clone(), None), Event::Put(b, None), Event::Put(new_a, Some(a))];
         let watched = |indexes: &[usize]| {
-            let changes = indexes.iter().map(|index| changes()[*index].clone()).collect();
-            Claim::Watched { prefix: "k/".to_owned(), from: 2, to: 4, changes }
+            let events = indexes.iter().map(|index| all[*index].clone()).collect();
+            Claim::Watched { prefix: "k/".to_owned(), from: 2, to: 4, events, compacted: 0 }
         };
-        assert_eq!(check(watched(&[0, 1, 3])), None);
-        for wrong in [&[0, 1][..], &[0, 1, 3, 3], &[0, 3], &[3, 0, 1]] {
+        assert_eq!(check(watched(&[0, 1, 2])), None);
+        for wrong in [&[0, 1][..], &[0, 1, 2, 2], &[0, 2], &[2, 0, 1], &[1, 0, 2]] {
             assert!(check(watched(wrong)).is_some_and(|text| text.starts_with("A watch returned")));
+        }
+    }
+
+    #[test]
+    fn only_a_compaction_excuses_a_missing_previous_pair() {
+        let [_, b, new_a] = pairs();
+        for (previous, compacted, is_valid) in
+            [(None, 4, true), (None, 3, false), (Some(b), 4, false)]
+        {
+            let events = vec![Event::Put(new_a.clone(), previous)];
+            let claim =
+                Claim::Watched { prefix: "k/".to_owned(), from: 4, to: 4, events, compacted };
+            assert_eq!(check(claim).is_none(), is_valid);
+        }
+    }
+
+    #[test]
+    fn a_list_must_match_its_revision_and_limit() {
+        let [a, ..] = pairs();
+        for (revision, limit, is_valid) in
+            [(3, Some(1), true), (4, Some(1), false), (3, None, false)]
+        {
+            let result = ReadResult { pairs: vec![a.clone()], more: true, count: 2 };
+            let claim = Claim::Listed { prefix: "k/".to_owned(), revision, limit, result };
+            assert_eq!(check(claim).is_none(), is_valid);
         }
     }
 
@@ -394,7 +291,7 @@ mod tests {
         let locked =
             |key: &str| Claim::Locked { prefix: "k/lock/".to_owned(), key: key.to_owned() };
         for claim in [
-            Claim::Written(put(4, "k/a", "y1")),
+            Claim::Written(vec![put(4, "k/a", "y1")]),
             together(["x1", "x2"]),
             together(["w1", "w2"]),
             locked("k/lock/1"),
@@ -402,7 +299,8 @@ mod tests {
             assert_eq!(check(claim), None);
         }
         for (claim, expected) in [
-            (Claim::Written(put(2, "k/a", "y1")), "not in the history exactly once"),
+            (Claim::Written(vec![put(2, "k/a", "x1")]), "Its revision has"),
+            (Claim::Written(vec![put(2, "k/a", "y1")]), "not in the history exactly once"),
             (Claim::AtMost("y1".to_owned(), 0), "was written 1 times"),
             (together(["y1", "y2"]), "applied in part"),
             (together(["x1", "y1"]), "applied in part"),

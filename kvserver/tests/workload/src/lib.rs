@@ -1,18 +1,27 @@
 //! The store's test clients, and the checks of their responses. The simulation and
 //! `cargo labs chaos` both run them, each in its own [`Environment`].
 //!
-//! Clients record what each response claims about the store's [`History`]. The history itself comes
-//! from a watch on all keys, so no check depends on a clock.
+//! Clients record what each response claims about the store's [`History`]. A watch on all keys
+//! supplies the order of the changes, so no check depends on a clock. A model replays them, and
+//! every claim must agree with it, including those of the clients that made the changes.
 
 #![allow(async_fn_in_trait, reason = "clients stay on one thread")]
 
+mod claim;
 mod client;
 mod clients;
 mod history;
+mod model;
+mod reads;
+mod watcher;
 
+pub use claim::Claim;
 pub use client::{Client, Error, REQUEST_TIMEOUT, execute, put};
-pub use clients::{Watcher, critical_section, hold_lock, use_keys, write_pairs};
-pub use history::{Change, Claim, Counts, History, RevisionFloor, Violation, text};
+pub use clients::{critical_section, hold_lock, put_pair, use_keys, write_pairs};
+pub use history::{Compacted, Counts, History, RevisionFloor, Violation};
+pub use model::{Change, text};
+pub use reads::list_keys;
+pub use watcher::Watcher;
 
 use labrpc::schema::Stamp;
 use std::ops::RangeInclusive;
