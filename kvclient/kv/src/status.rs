@@ -147,24 +147,35 @@ fn unavailable_message(
     available_count: usize,
     majority: usize,
 ) -> String {
-    let unavailable: Vec<String> = voters
-        .iter()
-        .filter(|report| report.error.is_some())
-        .map(|report| report.server.to_string())
-        .collect();
+    let mut stalled = Vec::new();
+    let mut missing = Vec::new();
+    for report in voters.iter().filter(|report| report.error.is_some()) {
+        if report.checks.iter().any(|check| check.fails(Check::SYNC)) {
+            stalled.push(report.server.to_string());
+        } else {
+            missing.push(report.server.to_string());
+        }
+    }
+
     let voter_count = voters.len();
-    let reason = format!(
+    let mut reason = format!(
         "the cluster is not accepting writes: {available_count} of {voter_count} servers are \
          available, but it needs {majority}, including a leader"
     );
     if available_count >= majority {
         return reason;
     }
+    if !stalled.is_empty() {
+        reason += &format!(". Repair the disk of {}", stalled.join(", "));
+    }
+    if missing.is_empty() {
+        return reason;
+    }
     format!(
         "{reason}. Start {} with their existing data directories. If those are lost for good, save \
          the remaining data with `kv --consistency stale export`, or create a new cluster from one \
          server's data directory with `kvserver recover`",
-        unavailable.join(", ")
+        missing.join(", ")
     )
 }
 

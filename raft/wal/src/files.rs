@@ -15,6 +15,7 @@
 use labrpc::private;
 use rand::TryRng;
 use rand::rngs::SysRng;
+use std::cell::Cell;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -102,7 +103,7 @@ impl Folder for RealFolder {
 
     fn open(&self, name: &str) -> io::Result<Box<dyn Blob>> {
         let file = OpenOptions::new().read(true).write(self.writable).open(self.path(name))?;
-        Ok(Box::new(file))
+        Ok(Box::new(SyncedOnce { file: Box::new(file), is_synced: Cell::new(false) }))
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn Blob>> {
@@ -199,6 +200,43 @@ impl Blob for File {
     }
 }
 
+/// A file that skips a sync if nothing has been written through it since the last one. The log syncs
+/// its markers and summaries twice, and on a slow disk, clients' writes would wait for both.
+///
+/// Rejected: removing the second sync from the writer, because lab 5 draws its crash points from
+/// the writer's steps, and every seed would give another run.
+struct SyncedOnce {
+    file: Box<dyn Blob>,
+    is_synced: Cell<bool>,
+}
+
+impl Blob for SyncedOnce {
+    fn length(&self) -> io::Result<u64> {
+        self.file.length()
+    }
+
+    fn read_at(&self, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
+        self.file.read_at(offset, limit)
+    }
+
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.is_synced.set(false);
+        self.file.write_at(offset, bytes)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        if !self.is_synced.get() {
+            self.file.sync()?;
+            self.is_synced.set(true);
+        }
+        Ok(())
+    }
+
+    fn expect_small_writes(&self) {
+        self.file.expect_small_writes();
+    }
+}
+
 /// Returns whether the error means that the disk is full or the user's quota is exhausted.
 pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
@@ -243,4 +281,19 @@ pub fn replace(
     file.sync()?;
     folder.rename(&new, name)?;
     folder.sync()
+}
+
+#[test]
+fn a_sync_is_skipped_only_if_it_repeats_the_last_one() -> io::Result<()> {
+    let disk = crate::memory::MemoryDisk::new(0);
+    let file = SyncedOnce { file: disk.create("a")?, is_synced: Cell::new(false) };
+    for _ in 0..2 {
+        for expected_syncs in [1, 0] {
+            let before = disk.state().changes;
+            file.sync()?;
+            assert_eq!(disk.state().changes - before, expected_syncs);
+        }
+        file.write_at(0, b"x")?;
+    }
+    Ok(())
 }

@@ -25,7 +25,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The name of a file that can be reused as a segment.
 pub(crate) const FREE_SEGMENT: &str = "free.segment";
@@ -244,12 +244,15 @@ impl Pool {
             if self.waiters.load(Ordering::Relaxed) == 0 {
                 file.sync()?;
                 // Sleep twice as long as the write took, to use the disk only a third of the time.
-                std::thread::sleep(2 * start.elapsed());
+                std::thread::sleep(MAX_FILL_PAUSE.min(2 * start.elapsed()));
             }
         }
         file.sync()
     }
 }
+
+/// A rotation or a shutdown may have to wait for one such pause, however long a sync has taken.
+const MAX_FILL_PAUSE: Duration = Duration::from_millis(500);
 
 /// The minimum length of a segment.
 pub const MIN_SEGMENT_BYTES: u64 = 2 * HEAD as u64;

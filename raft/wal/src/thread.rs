@@ -109,10 +109,7 @@ impl LogThread {
     }
 
     pub(crate) fn on_idle_timeout(&mut self) {
-        // Syncs are enabled, so a plain batch is durable. `write_marker` would sync twice, while the
-        // next write waits.
-        self.health = self.writer.append(&mut vec![0; BATCH_HEADER_BYTES], self.committed);
-        self.needs_marker = false;
+        self.health = self.write_marker();
     }
 
     pub(crate) fn handle(&mut self, request: Request) {

@@ -274,10 +274,10 @@ impl Health {
         }
         if has_campaigned && missing.len() * 2 >= members.voters().len() {
             message += &format!(
-                ". There is no quorum without {}. Start the missing servers with the data \
-                 directories they last used. If those are lost for good, use `kvserver recover` to \
-                 create a new cluster from this server's data, or `kv --consistency stale export` \
-                 to export its keys",
+                ". There is no quorum without {}. Check them with `kv status`, and start any that \
+                 are down with the data directories they last used. If those are lost for good, use \
+                 `kvserver recover` to create a new cluster from this server's data, or `kv \
+                 --consistency stale export` to export its keys",
                 format_servers(&missing)
             );
         }

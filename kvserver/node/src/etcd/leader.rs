@@ -9,7 +9,7 @@ use crate::etcd::context::ServerContext;
 use crate::etcd::status::{Code, Status};
 use crate::storage::meter::Meter;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// As in etcd, the grace period is this many election timeouts.
 const GRACE_TIMEOUTS: u32 = 3;
@@ -53,14 +53,17 @@ impl ServerContext {
         }
     }
 
-    /// Completes when a stream that requires a leader must end.
-    pub(super) async fn leader_lost(&self) -> Status {
+    /// Completes when a stream must end because this server has no leader. One that requires none
+    /// ends only if the cause is this server's disk.
+    pub(super) async fn leader_lost(&self, needs_leader: bool) -> Status {
         let mut gaps = self.meter().leader_gap.subscribe();
         loop {
             // Cannot fail, because the meter owns the sender.
             let _ = gaps.wait_for(Option::is_some).await;
-            if let Err(error) = self.wait_for_leader().await {
-                return error;
+            match self.wait_for_leader().await {
+                Err(error) if needs_leader || self.meter().has_dropped_out() => return error,
+                Err(_) => sleep(CHECK_INTERVAL).await,
+                Ok(()) => {}
             }
         }
     }

@@ -163,10 +163,12 @@ fn ignores_deadline(method: &str) -> bool {
 
 /// Completes when the caller of a stream should move to another server.
 async fn stream_interrupted(ctx: &ServerContext, call: &Call<'_>) -> Status {
+    let follows_writes =
+        matches!(call.method, "etcdserverpb.Watch/Watch" | "v3electionpb.Election/Observe");
     tokio::select! {
         // etcd's clients then log in with the password that they have, and resume the stream.
         () = ctx.session.identity_lost() => Status::new(Code::Unavailable, "the caller's rights have changed. Open the stream again"),
-        error = ctx.leader_lost(), if call.needs_leader => error,
+        error = ctx.leader_lost(call.needs_leader), if call.needs_leader || follows_writes => error,
         () = ctx.wait_for_shutdown() => NodeError::Stopping.into(),
     }
 }

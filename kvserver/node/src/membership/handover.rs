@@ -37,13 +37,14 @@ impl Members {
             self.check_disk_of_successor(to).await?;
         }
 
-        raft.transfer(to.or(self.successors().next())).await.map_err(|error| match error {
-            ChangeError::NotLeader(_) => NodeError::NoLeader,
-            error => NodeError::Invalid(error.to_string()),
-        })?;
-        if to == Some(me) {
-            return Ok(me);
-        }
+        // On slow disks, a client repeats its request while the transfer is still running.
+        let is_repeated = match raft.transfer(to.or(self.successors().next())).await {
+            Ok(()) if to == Some(me) => return Ok(me),
+            Ok(()) => false,
+            Err(ChangeError::Busy) => true,
+            Err(ChangeError::NotLeader(_)) => return Err(NodeError::NoLeader),
+            Err(error) => return Err(NodeError::Invalid(error.to_string())),
+        };
 
         // Wait until this server has heard from its successor.
         let election = async {
@@ -55,7 +56,13 @@ impl Members {
             }
         };
         let limit = ELECTION_TIMEOUT + self.router.engine.meter.syncs.allowance();
-        timeout(limit, election).await.map_err(|_| NodeError::NoLeader)
+        let leader = timeout(limit, election).await.map_err(|_| NodeError::NoLeader)?;
+        if is_repeated && to.is_some_and(|to| to != leader) {
+            return Err(NodeError::Invalid(format!(
+                "another transfer was in progress, and {leader} is now the leader; try again"
+            )));
+        }
+        Ok(leader)
     }
 
     /// Returns the other voters, starting with the most complete log. Among equals, the last one to

@@ -527,7 +527,7 @@ impl Members {
                 let reasons: Vec<_> =
                     voters.iter().filter_map(|voter| problems.get(voter).cloned()).collect();
                 return Err(NodeError::Invalid(format!(
-                    "the members {verb} {}, so there would be no working majority: {}. Bring \
+                    "the members {verb} {}, but no majority of them is working: {}. Bring \
                      the missing servers back first, or replace them",
                     format_servers(voters),
                     reasons.join("; ")

@@ -382,6 +382,7 @@ impl Acceptor {
         let clients = &self.services.clients;
         let (extension, client_handler) = if let Some(server) = hello.from.server() {
             self.record_contact(server, &hello, certificate.as_ref());
+            self.admission.wait_for_files().await;
             (self.admission.extension_for(hello.from), None)
         } else if wants_client_id
             && let Some((reservation, handler)) = clients.reserve(client.clone(), &extension, usage)

@@ -255,6 +255,7 @@ impl Admission {
         // With TLS, the connection ends when its certificate is no longer trusted.
         let (Some(tls), Some(certificate)) = (&self.tls, certificate) else { return Ok(stream) };
         self.roster.set_key(welcome.server, &certificate.key());
+        self.wait_for_files().await;
         let mut trust = Trust::new(tls, Some(certificate));
 
         // The connection for gossip also ends when this server gets a new key. Only another

@@ -183,6 +183,7 @@ impl Admission {
     async fn discover_key(&self, server: Server) -> Option<KeyId> {
         let key = self.fetch_certificate(server).await?.key();
         self.roster.set_key(server, &key);
+        self.wait_for_files().await;
         Some(key)
     }
 

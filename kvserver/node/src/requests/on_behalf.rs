@@ -96,6 +96,9 @@ impl Router {
         timeout_ms: u64,
     ) -> StoreResult<Events> {
         let store = self.store()?;
+        if self.engine.meter.has_dropped_out() {
+            return Err(NodeError::NoLeader);
+        }
         let from = self.watch_start(from).await?;
         let mut watcher = Watcher::new(keys, from).for_caller(caller);
         let metrics = &self.engine.meter.metrics.etcd;

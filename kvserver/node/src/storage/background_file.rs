@@ -68,10 +68,13 @@ impl BackgroundFile {
     /// Waits until the text is durable, or cannot be written. Does not wait for a disk that has
     /// stalled: its server must stay reachable to report that, and to hand over.
     pub(crate) async fn wait(&self) {
-        let Status::Pending { since } = *self.status.borrow() else { return };
         let mut status = self.status.subscribe();
-        let end = status.wait_for(|status| !matches!(status, Status::Pending { .. }));
-        let _ = timeout_at(since + STALL_TIMEOUT, end).await;
+        loop {
+            let Status::Pending { since } = *status.borrow() else { return };
+            if timeout_at(since + STALL_TIMEOUT, status.changed()).await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Returns the error of the last attempt, which names the file.
@@ -96,6 +99,8 @@ impl BackgroundFile {
                 sleep(RETRY_DELAY).await;
             } else if version == self.version.get() {
                 self.status.send_replace(Status::Written);
+            } else {
+                self.status.send_replace(Status::Pending { since: Instant::now() });
             }
         }
     }

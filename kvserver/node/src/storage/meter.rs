@@ -64,6 +64,12 @@ impl Meter {
         }
     }
 
+    /// Whether this server has stopped following the leader because its disk has stalled. Its watches
+    /// would stay silent, so they must end.
+    pub(crate) fn has_dropped_out(&self) -> bool {
+        self.leader_gap.borrow().is_some() && self.syncs.is_stalled()
+    }
+
     /// Notes the time of a leader's log write. A follower measures no commit latency.
     pub(crate) fn record_write(&self, change: &Change) {
         let mut pending = self.pending_writes.borrow_mut();

@@ -91,8 +91,12 @@ async fn members_and_leaders_change_on_slow_disks(servers: &Servers) {
     delay_syncs(servers, &[1, 2, 3, 4], SLOW);
     put(servers, 1).await;
     let successor = Server(numbers[1]);
-    let transfer = servers.node(numbers[0]).transfer(context(), Some(successor)).await;
-    assert_eq!(transfer.expect("the server is running"), Ok(successor));
+    let transfer = async |server| {
+        let response = servers.node(server).transfer(context(), Some(successor)).await;
+        assert_eq!(response.expect("the server is running"), Ok(successor));
+    };
+    // A client repeats a slow request on another server.
+    futures::join!(transfer(numbers[0]), transfer(numbers[2]));
 
     // The new server needs this snapshot.
     let snapshot = servers.node(successor.0).snapshot(context()).await;

@@ -3,8 +3,11 @@
 
 use crate::cases::Servers;
 use crate::world::HUNG;
+use kv_cluster::protocol::NodeError;
 use kv_node::etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
+use kv_store::Keys;
 use kv_testing::etcd::{CallError, Stream};
+use labrpc::context;
 use scenario::Scenario;
 use serde_json::json;
 use std::time::Duration;
@@ -69,7 +72,12 @@ async fn a_restarted_server_never_reports_no_leader_to_a_watch(servers: &Servers
 async fn watches_move_away_from_a_hung_disk(servers: &Servers) {
     servers.start().await;
     let mut stream = watch(servers, 1).await.expect("there is a leader");
+    let mut without_header = servers.etcd(1).await.open("etcdserverpb.Watch/Watch").await;
     servers.machine(1).delay_syncs(HUNG);
+    assert_is_retried(without_header.next::<WatchResponse>().await);
+    // `kv watch` and the HTTP API use this call.
+    let events = servers.node(1).events(context(), Keys::all(), Some(1), 0).await;
+    assert_eq!(events.expect("the server is running"), Err(NodeError::NoLeader));
     assert_is_retried(stream.next::<WatchResponse>().await);
     assert_is_retried(watch(servers, 1).await);
 }
