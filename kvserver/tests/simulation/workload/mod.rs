@@ -1,6 +1,7 @@
 //! One scenario that does everything at random: `clients` use the store through both protocols
 //! (`api`), and an `operator` changes the cluster, while the adversary attacks. `kv_workload`
-//! checks every response, and `disasters` ends some runs by rebuilding the cluster.
+//! checks every response. Afterwards, `leases` must end, `watches` must report progress, and
+//! `hashes` must agree. `disasters` ends some runs by rebuilding the cluster.
 //!
 //! Each seed chooses its own settings, clients and faults, so that one kind does not hide the
 //! effects of another.
@@ -100,8 +101,8 @@ async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
     slow::maybe_inject_slow_fault(&cluster).await?;
     clients::stop(&cluster).await?;
     cluster.audit().await?;
-    watches::await_progress(&cluster).await?;
     leases::await_expiry(&cluster).await?;
+    watches::await_progress(&cluster).await?;
     hashes::compare(&cluster).await?;
     disasters::maybe_inject_disaster(&cluster).await?;
     supervisor.abort();

@@ -7,8 +7,8 @@ use super::cluster::{Cluster, failure, violated};
 use kv_node::etcd::messages as etcd;
 use kv_store::auth::ROOT;
 use kv_store::{Event, Keys, Revision};
-use kv_testing::etcd::{DEFAULT_WINDOW_BYTES, Stream};
-use kv_workload::{Environment, REQUEST_TIMEOUT, Violation, Watcher};
+use kv_testing::etcd::{DEFAULT_WINDOW_BYTES, Stream, encode_frame};
+use kv_workload::{Client, Environment, REQUEST_TIMEOUT, Violation, Watcher};
 use scenario::ScenarioResult;
 use std::rc::Rc;
 use std::time::Duration;
@@ -22,8 +22,8 @@ const PREFIXES: [&str; 5] = [PREFIX, PREFIX, "key/1", "key/pair", "key/none"];
 const ALL_WATCHES: i64 = -1;
 /// A few unread responses fill this window.
 const SMALL_WINDOW_BYTES: u32 = 500;
-/// With this many unread responses, a server's queue is nearly full, and its watches fall behind.
-const BURST: usize = 60;
+/// The answers to this many progress requests fill that window, and twice as many a server's queue.
+const BURST: usize = 32;
 
 /// Watches the keys, and resumes after every interruption, with either protocol.
 pub(super) async fn watch(cluster: Rc<Cluster>) -> ScenarioResult {
@@ -77,6 +77,7 @@ enum State {
 struct WatchStream<'a, 'b> {
     cluster: &'a Cluster,
     stream: Stream,
+    window_bytes: u32,
     watchers: &'b mut [Watcher<'a, Cluster>],
     /// The ID and state of each watcher's latest watch.
     watches: Vec<(i64, State)>,
@@ -93,7 +94,7 @@ impl<'a, 'b> WatchStream<'a, 'b> {
         let opening = etcd.client.try_open("etcdserverpb.Watch/Watch", &metadata);
         let stream = timeout(REQUEST_TIMEOUT, opening).await.ok()?.ok()?;
         let watches = vec![(0, State::Closed); watchers.len()];
-        Some(WatchStream { cluster, stream, watchers, watches, last_id: 0 })
+        Some(WatchStream { cluster, stream, window_bytes, watchers, watches, last_id: 0 })
     }
 
     /// Sends random requests and checks the responses, for a few seconds or until the stream ends.
@@ -110,7 +111,7 @@ impl<'a, 'b> WatchStream<'a, 'b> {
             if dice.percent(40) {
                 self.request_progress();
             }
-            if dice.percent(8) {
+            if self.window_bytes == SMALL_WINDOW_BYTES && dice.percent(25) {
                 self.stall().await;
             }
 
@@ -123,14 +124,16 @@ impl<'a, 'b> WatchStream<'a, 'b> {
         Ok(())
     }
 
-    /// Reads nothing, while responses pile up in the server.
+    /// Reads nothing until the server's queue is full, so that its watches fall behind.
     async fn stall(&mut self) {
         self.cluster.note("the watcher stops reading".to_owned());
-        self.cluster.pause_randomly(1_500).await;
-        if self.cluster.world.dice.percent(50) {
-            let request = progress_request();
-            self.stream.send_part(kv_testing::etcd::encode_frame(&request).repeat(BURST).into());
+        for _ in 0..6 {
+            self.stream.send_part(encode_frame(&progress_request()).repeat(BURST).into());
+            self.cluster.pause_randomly(200).await;
         }
+        // Make sure that there is something to miss, if the cluster accepts writes.
+        let writer = self.cluster.root(&self.cluster.addresses());
+        let _ = writer.put(&format!("{PREFIX}stalled"), "", 0).await;
         self.cluster.pause_randomly(1_500).await;
     }
 
