@@ -104,6 +104,13 @@ impl KvClient {
         Op { client_id: self.client_id, op_id: self.last_op }
     }
 
+    /// Skips the wait for a ready server before the first operation, which has its own timeout. For
+    /// callers that have just found one.
+    #[doc(hidden)]
+    pub fn assume_ready(&mut self) {
+        self.has_found_server = true;
+    }
+
     /// Stops the client.
     pub fn stop(self) {
         self.clerk.end(self.client_id);

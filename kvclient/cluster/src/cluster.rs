@@ -5,8 +5,13 @@
 
 use crate::auth::Credentials;
 use crate::handshake::{ANONYMOUS_CLIENT, Handshake, Hello, Purpose};
+use crate::lease::Expiries;
+use crate::probe::STATUS_TIMEOUT;
 use crate::protocol::{ClientIdLease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
-use crate::rotation::{Rotation, STATUS_TIMEOUT};
+use crate::refusal::AttemptError;
+use crate::retry::{Failures, RequestError, cutoff};
+use crate::rotation::Rotation;
+use crate::store_client::RESPONSE_TIMEOUT;
 use crate::tls::Tls;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
@@ -16,19 +21,20 @@ use labrpc::real::{HostOptions, RealHost};
 use labrpc::schema::Node;
 use labrpc::tcp::{self, Connection, Unreachable};
 use labrpc::{End, Host, context};
-use portable_tokio::time::{Instant, sleep, timeout, timeout_at};
+use portable_tokio::time::{Instant, timeout, timeout_at};
 use raftlab_types::Op;
 use raftlab_types::Server;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 use tarpc::client::RpcError;
 
-/// Delay between retry rounds in [`Cluster::send_once`].
+/// Delay before a server is tried again in [`Cluster::send_once`].
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How long [`Cluster::broadcast`] waits for another response after the most recent one.
-const NEXT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long to wait for the other servers once one has responded.
+pub(crate) const NEXT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for [`Cluster::is_full`].
 const FULL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -37,7 +43,7 @@ const FULL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Options {
     /// The expected cluster name. Servers from any other cluster are rejected.
     pub cluster: Option<String>,
-    /// Timeout for a response from one server.
+    /// Timeout for a request, from connecting to its last retry.
     pub timeout: Duration,
     /// This program's certificate, required by servers that use TLS.
     pub tls: Option<Tls>,
@@ -67,14 +73,9 @@ pub enum ClusterError {
 }
 
 impl ClusterError {
-    /// Returns the error for a write that this server has refused because the store is full. It is
-    /// a `NoAnswer` with a fixed text, which `is_store_full` recognizes, because a new variant
-    /// would break callers that match on all of them.
-    pub(crate) fn store_full(address: &str) -> ClusterError {
-        ClusterError::NoAnswer(vec![(address.to_owned(), NodeError::NoSpace.to_string())])
-    }
-
     /// Whether a write was refused because the store is full.
+    // That is a `NoAnswer` with a fixed text, because a new variant would break callers that match
+    // on all of them.
     pub fn is_store_full(&self) -> bool {
         let ClusterError::NoAnswer(reasons) = self else { return false };
         let store_full = NodeError::NoSpace.to_string();
@@ -86,6 +87,9 @@ impl ClusterError {
 pub struct Cluster {
     pub(crate) options: Options,
     pub(crate) rotation: Rotation,
+    /// The time by which all requests end, whatever their timeout.
+    pub(crate) shared_deadline: Cell<Option<Instant>>,
+    pub(crate) expiries: Expiries,
 }
 
 /// Returns a user-facing description of a failed call.
@@ -101,10 +105,6 @@ pub fn describe_rpc_error(error: &RpcError) -> String {
     }
 }
 
-fn no_response_error(reasons: Vec<(String, String)>) -> ClusterError {
-    if reasons.is_empty() { ClusterError::NoAddress } else { ClusterError::NoAnswer(reasons) }
-}
-
 impl Cluster {
     /// Connects to the cluster at these addresses (`host:port`). One address is enough.
     pub fn new(addresses: Vec<String>, options: Options) -> Cluster {
@@ -116,7 +116,17 @@ impl Cluster {
             );
             (address, NodeRpcClient::from(end))
         });
-        Cluster { rotation: Rotation::new(nodes.collect()), options }
+        let rotation = Rotation::new(nodes.collect(), options.timeout);
+        Cluster {
+            rotation,
+            options,
+            shared_deadline: Cell::default(),
+            expiries: Expiries::default(),
+        }
+    }
+
+    fn deadline(&self) -> Instant {
+        self.deadline_after(self.options.timeout)
     }
 
     /// The configured servers, by address.
@@ -130,7 +140,11 @@ impl Cluster {
         &'a self,
         request: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
     ) -> impl Stream<Item = (&'a str, Result<T, RpcError>)> + Unpin {
-        self.rotation.ask(request)
+        let attempt = async move |index| request(self.rotation.node(index)).await;
+        self.rotation.attempts(attempt, None).map(|(index, answer)| {
+            let (address, _) = &self.nodes()[index];
+            (address.as_str(), answer)
+        })
     }
 
     /// Sends an idempotent request to each server in turn until one responds.
@@ -141,15 +155,17 @@ impl Cluster {
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
     ) -> Result<T, ClusterError> {
-        let mut answers = self.answers(&request);
-        let mut reasons = Vec::new();
-        while let Some((address, answer)) = answers.next().await {
-            match answer {
-                Ok(answer) => return Ok(answer),
-                Err(error) => reasons.push((address.to_owned(), describe_rpc_error(&error))),
-            }
-        }
-        Err(no_response_error(reasons))
+        self.ask_until(self.deadline(), request).await
+    }
+
+    pub(crate) async fn ask_until<T>(
+        &self,
+        deadline: Instant,
+        request: impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
+    ) -> Result<T, ClusterError> {
+        let attempt = async |index| Ok(request(self.rotation.node(index)).await?);
+        let result = self.retry(deadline, attempt, |failures| failures.are_complete()).await;
+        result.map_err(|error| self.error(error))
     }
 
     /// Sends an idempotent request to each server in turn until one executes it or rejects it for a
@@ -161,21 +177,32 @@ impl Cluster {
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<Result<T, NodeError>, ClusterError> {
-        let mut answers = self.answers(&request);
-        let mut reasons = Vec::new();
-        let mut refusal = None;
-        while let Some((address, answer)) = answers.next().await {
-            match answer {
-                // Another server may know the leader.
-                Ok(Err(error)) if NodeError::TRY_ANOTHER.contains(&error) => refusal = Some(error),
-                Ok(answer) => return Ok(answer),
-                Err(error) => reasons.push((address.to_owned(), describe_rpc_error(&error))),
+        let refusal = Cell::new(None);
+        let attempt = async |index| match request(self.rotation.node(index)).await? {
+            // Another server may know the leader.
+            Err(error) if NodeError::TRY_ANOTHER.contains(&error) => {
+                refusal.set(Some(error.clone()));
+                Err(error.into())
             }
-        }
-        match refusal {
-            Some(error) => Ok(Err(error)),
-            None => Err(no_response_error(reasons)),
-        }
+            answer => Ok(answer),
+        };
+        let result = self.try_each(self.deadline(), RESPONSE_TIMEOUT, attempt).await;
+        result.or_else(|error| refusal.take().map(Err).ok_or_else(|| self.error(error)))
+    }
+
+    /// Like [`retry`](Cluster::retry), but gives up once every server has failed. If one has
+    /// refused, it waits at most `max_wait` for those that are silent.
+    pub(crate) async fn try_each<T>(
+        &self,
+        deadline: Instant,
+        max_wait: Duration,
+        attempt: impl AsyncFn(usize) -> Result<T, AttemptError>,
+    ) -> Result<T, RequestError<'_>> {
+        let cutoff = cutoff(deadline, max_wait);
+        let give_up = |failures: &Failures<'_>| {
+            failures.are_complete() || (failures.refusal().is_some() && Instant::now() >= cutoff)
+        };
+        self.retry(deadline, attempt, give_up).await
     }
 
     /// Sends a non-idempotent request, and stops as soon as a server may have applied it. Servers
@@ -198,30 +225,37 @@ impl Cluster {
         deadline: Instant,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<Result<T, NodeError>, String> {
-        let mut reasons = BTreeMap::new();
-        let mut refusal = None;
-        loop {
-            // Probe first: a request to a server that hangs could not be repeated elsewhere.
-            let mut probes = self.rotation.probe();
-            while let Ok(Some((index, probe))) = timeout_at(deadline, probes.next()).await {
-                let (address, node) = &self.nodes()[index];
-                let result = match probe {
-                    Ok(()) => self.send_to(index, deadline, request(node)).await,
-                    Err(error) => Err(error),
-                };
-                match result {
-                    Ok(Err(error)) if NodeError::TRY_ANOTHER.contains(&error) => {
-                        refusal = Some(error)
-                    }
-                    Ok(response) => return Ok(response),
-                    Err(error) => _ = reasons.insert(address.as_str(), describe_rpc_error(&error)),
+        // Probe first: a request to a server that hangs could not be repeated elsewhere.
+        let probe = async |index| {
+            if self.rotation.has_responded(index) {
+                return Ok(());
+            }
+            self.rotation.node(index).status(context()).await.map(drop)
+        };
+        let mut probes = self.rotation.attempts(&probe, Some(RETRY_DELAY));
+
+        let mut failures = Failures::new(self);
+        // A request that is sent at the deadline would have an unknown outcome for nothing.
+        while let Ok(Some((index, probe))) = timeout_at(deadline, probes.next()).await
+            && Instant::now() < deadline
+        {
+            let result = match probe {
+                Ok(()) => self.send_to(index, deadline, request(self.rotation.node(index))).await,
+                Err(error) => Err(error),
+            };
+            let error = match result {
+                Ok(Ok(answer)) => return Ok(Ok(answer)),
+                Ok(Err(error)) => AttemptError::Refused(error),
+                Err(error) => error.into(),
+            };
+            match error {
+                AttemptError::Refused(error) if !NodeError::TRY_ANOTHER.contains(&error) => {
+                    return Ok(Err(error));
                 }
+                error => failures.record(index, error),
             }
-            if Instant::now() + RETRY_DELAY >= deadline {
-                return refusal.map(Err).ok_or_else(|| self.timeout_message(&reasons));
-            }
-            sleep(RETRY_DELAY).await;
         }
+        failures.refusal().map(Err).ok_or_else(|| failures.message())
     }
 
     /// Makes a call to one server. The outer error means that it was never sent.
@@ -250,16 +284,6 @@ impl Cluster {
         result
     }
 
-    /// Lists each server's last error. `reasons` has them by address.
-    pub(crate) fn timeout_message(&self, reasons: &BTreeMap<&str, String>) -> String {
-        let mut descriptions = Vec::new();
-        for (address, _) in self.nodes() {
-            let reason = reasons.get(address.as_str()).map_or("request timed out", String::as_str);
-            descriptions.push(format!("{address}: {reason}"));
-        }
-        format!("no server could execute the request: {}", descriptions.join("; "))
-    }
-
     /// Returns every cluster member with an address that this program can reach. Configured
     /// addresses take precedence over those reported by servers.
     ///
@@ -271,7 +295,7 @@ impl Cluster {
     }
 
     /// Sends a request to all the given servers concurrently and returns each response or error.
-    /// Stops waiting one second after the most recent response.
+    /// Stops waiting at most one second after the most recent response.
     pub async fn broadcast<T>(
         &self,
         members: &BTreeMap<Server, String>,
@@ -286,17 +310,16 @@ impl Cluster {
                 let (_, node) = &connection.nodes()[0];
                 (server, request(node).await.map_err(|error| describe_rpc_error(&error)))
             });
-            results.insert(server, Err("no response (other servers did respond)".to_owned()));
+            results.insert(server, Err("no response in time".to_owned()));
         }
 
-        // Wait for the first response as long as it takes, but only briefly for each further one.
-        while !results.values().any(Result::is_ok)
-            && let Some((server, result)) = requests.next().await
-        {
-            results.insert(server, result);
-        }
-        while let Ok(Some((server, result))) = timeout(NEXT_RESPONSE_TIMEOUT, requests.next()).await
-        {
+        // Wait for the first response until the deadline, but only briefly for each further one.
+        let deadline = self.deadline();
+        let mut limit = deadline;
+        while let Ok(Some((server, result))) = timeout_at(limit, requests.next()).await {
+            if result.is_ok() {
+                limit = cutoff(deadline, NEXT_RESPONSE_TIMEOUT);
+            }
             results.insert(server, result);
         }
         results
@@ -330,35 +353,44 @@ impl Cluster {
     /// # Errors
     /// Returns an error if no server responds.
     pub async fn discover(&self) -> Result<(NodeStatus, BTreeMap<Server, String>), ClusterError> {
+        self.discover_until(self.deadline()).await
+    }
+
+    pub(crate) async fn discover_until(
+        &self,
+        deadline: Instant,
+    ) -> Result<(NodeStatus, BTreeMap<Server, String>), ClusterError> {
         let started = Instant::now();
 
         // Prefer a server that knows the leader, because a removed or isolated one may list members
         // that no longer exist. If there is none, accept any status.
-        let with_leader = self.request(async |node| {
-            let status = node.status(context()).await?;
-            if status.leader.is_none() || status.removed {
-                return Ok(Err(NodeError::NoLeader));
+        let any_status = Cell::new(None);
+        let attempt = async |index| {
+            let status = self.rotation.node(index).status(context()).await?;
+            if status.leader.is_some() && !status.removed {
+                return Ok(status);
             }
-            Ok(Ok(status))
-        });
-        let status = match with_leader.await? {
+            any_status.set(any_status.take().or(Some(status)));
+            Err(NodeError::NoLeader.into())
+        };
+        let status = match self.try_each(deadline, NEXT_RESPONSE_TIMEOUT, attempt).await {
             Ok(status) => status,
-            Err(_) => self.ask(async |node| node.status(context()).await).await?,
+            Err(error) => any_status.take().ok_or_else(|| self.error(error))?,
         };
 
-        // An address that takes noticeably longer than the first response is considered
-        // unresponsive.
-        let members = self.locate(&status, started.elapsed() + STATUS_TIMEOUT).await;
+        let members = self.locate(&status, started.elapsed(), deadline).await;
         Ok((status, members))
     }
 
     /// Returns the members in a status, at their configured addresses if they respond there in
-    /// time.
+    /// time: not noticeably later than the status did, which took `latency`.
     pub(crate) async fn locate(
         &self,
         node_status: &NodeStatus,
-        max_wait: Duration,
+        latency: Duration,
+        deadline: Instant,
     ) -> BTreeMap<Server, String> {
+        let cutoff = cutoff(deadline, latency + STATUS_TIMEOUT);
         let mut members: BTreeMap<_, _> = node_status
             .members
             .iter()
@@ -371,7 +403,7 @@ impl Cluster {
             .iter()
             .filter(|(address, _)| !members.values().any(|member| member == address));
         let statuses = join_all(unknown_nodes.map(async |(address, node)| {
-            let status = timeout(max_wait, node.status(context())).await.ok()?.ok()?;
+            let status = timeout_at(cutoff, node.status(context())).await.ok()?.ok()?;
             Some((address, status))
         }))
         .await;
@@ -389,36 +421,26 @@ impl Cluster {
     /// # Errors
     /// Returns an error if no server responds.
     pub async fn client(&self, timeouts: Patience) -> Result<KvClient, ClusterError> {
-        let (status, members) = self.discover().await?;
-        let lease = self.ask(async |node| node.lease(context()).await).await?;
+        let deadline = self.deadline();
+        let (status, members) = self.discover_until(deadline).await?;
+        let lease = self.ask_until(deadline, async |node| node.lease(context()).await).await?;
         // The client tries the servers in order, so put the one that just responded first, and
         // unresponsive ones last.
         let mut members: Vec<_> = members.iter().collect();
         members.sort_by_key(|(server, address)| {
             (**server != status.server, self.rotation.is_unresponsive(address))
         });
-        Ok(self.client_for(&status, lease, members, timeouts)?)
-    }
-
-    /// Returns a client of the cluster that this status describes. It tries the servers in the
-    /// given order.
-    pub(crate) fn client_for(
-        &self,
-        status: &NodeStatus,
-        lease: ClientIdLease,
-        members: Vec<(&Server, &String)>,
-        timeouts: Patience,
-    ) -> io::Result<KvClient> {
         let host = RealHost::without_disk(
             Node::Client(lease.client_id),
             1,
             HostOptions::default(),
             false,
         )?;
-        Ok(self.client_with_host(host, status, lease, members, timeouts))
+        Ok(self.client_with_host(host, &status, lease, members, timeouts))
     }
 
-    /// Like [`client_for`](Cluster::client_for), on the given host.
+    /// Returns a client of the cluster that this status describes. It tries the servers in the
+    /// given order.
     pub(crate) fn client_with_host(
         &self,
         host: Rc<dyn Host>,
@@ -427,14 +449,18 @@ impl Cluster {
         members: Vec<(&Server, &String)>,
         timeouts: Patience,
     ) -> KvClient {
+        client_on(host, lease, members, timeouts, &self.member_options(status))
+    }
+
+    /// Returns the options for connecting to the members that a status lists.
+    pub(crate) fn member_options(&self, status: &NodeStatus) -> Options {
         // A member's address may since have been reused by a server in another cluster, which must
         // not receive the writes. A cluster that has not been bootstrapped yet has no fixed name,
         // because it may be restored from a backup.
         let is_new = status.last_index == 0;
         let cluster =
             if is_new { self.options.cluster.clone() } else { Some(status.cluster.clone()) };
-        let options = Options { cluster, ..self.options.clone() };
-        client_on(host, lease, members, timeouts, &options)
+        Options { cluster, ..self.options.clone() }
     }
 
     /// Stops a client whose operations have all succeeded, and releases its ID and server-side
@@ -479,7 +505,7 @@ fn client_on<'a>(
 }
 
 /// Returns a connection for the given purpose.
-fn connection<Req, Resp>(
+pub(crate) fn connection<Req, Resp>(
     address: &str,
     from: Node,
     purpose: Purpose,

@@ -8,10 +8,12 @@
 //! extension, which is ignored by versions that do not understand it.
 
 use crate::auth::Credentials;
+use crate::store_client::RESPONSE_TIMEOUT;
 use crate::tls::{ANY_SERVER, PeerCertificate, Tls, explain_tls_error, reject_tls, server_name};
 use labrpc::schema::Node;
 use labrpc::tcp::{Connector, Stream};
 use labrpc::{LocalBoxFuture, encode, system};
+use portable_tokio::time::{sleep, timeout};
 use raftlab_types::Server;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::io::{self, ErrorKind};
@@ -164,7 +166,7 @@ impl Connector for Handshake {
         address: String,
     ) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            let (socket, _) = system::connect(&address).await?;
+            let socket = open_socket(&address).await?;
             self.perform(socket).await
         })
     }
@@ -172,6 +174,25 @@ impl Connector for Handshake {
     fn pass(&self, socket: TcpStream) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         self.perform(Box::new(socket))
     }
+}
+
+/// Connects to `address`. TCP doubles its pauses, and would notice the end of a long outage late, so
+/// this also starts afresh at intervals. The first attempt continues, because it may just be slow.
+async fn open_socket(address: &str) -> io::Result<Box<dyn Stream>> {
+    let later_attempts = async {
+        sleep(RESPONSE_TIMEOUT).await;
+        loop {
+            if let Ok(result) = timeout(RESPONSE_TIMEOUT, system::connect(address)).await {
+                return result;
+            }
+        }
+    };
+    let (socket, _) = portable_tokio::select! {
+        biased;
+        result = system::connect(address) => result?,
+        result = later_attempts => result?,
+    };
+    Ok(socket)
 }
 
 /// A server's response to a hello.

@@ -11,6 +11,7 @@ use kv_store::{
     Answer, Bytes, Command, Compare, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put,
     Read, Relation, Revision, Txn,
 };
+use labrpc::context;
 use portable_tokio::time::{Instant, timeout_at};
 use std::time::Duration;
 
@@ -50,8 +51,9 @@ impl QueuePosition {
 
 /// Returns the pairs that match a read, and the revision of the read.
 async fn read_pairs(client: &StoreClient, read: &Read) -> Result<(Vec<Pair>, Revision), Failure> {
-    let answer =
-        client.retry_forever(async || client.find(read, Consistency::Strong).await).await?;
+    let answer = client
+        .resume(async |node| node.find(context(), read.clone(), Consistency::Strong).await)
+        .await??;
     let Done::Read(result) = answer.done else { unreachable!("a read returns pairs") };
     Ok((result.pairs, answer.revision))
 }

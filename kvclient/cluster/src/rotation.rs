@@ -2,29 +2,27 @@
 //!
 //! A server's *turn* comes when the server before it has responded, failed, or missed a status
 //! probe. All attempts are started together, and each waits for its turn before it sends the
-//! request.
+//! request. A server that has failed queues for another turn.
 //!
 //! Invariants
 //! - The next server is tried only when the previous one has failed, has no leader, or does not
 //!   even answer a status probe. A slow request, such as a snapshot, therefore goes to only one
-//!   server.
+//!   server, unless it takes longer than [`RESPONSE_TIMEOUT`].
 //! - A skipped server may still respond: the first successful response wins, whichever server sends
 //!   it.
 
+use crate::probe::Probe;
 use crate::protocol::NodeClient;
-use futures::StreamExt;
-use futures::future::pending;
-use futures::stream::FuturesUnordered;
-use labrpc::context;
-use portable_tokio::sync::watch;
+use crate::store_client::RESPONSE_TIMEOUT;
+use futures::stream::{FuturesUnordered, poll_fn};
+use futures::{Stream, StreamExt};
+use portable_tokio::sync::{Mutex, MutexGuard};
+use portable_tokio::task::unconstrained;
 use portable_tokio::time::{Instant, sleep, timeout};
 use std::cell::Cell;
+use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
-use tarpc::client::RpcError;
-
-/// How long to wait for a response before probing the server's status, and also the timeout for
-/// that probe. A healthy server answers the probe immediately.
-pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// How long writes avoid a server that is shutting down. By then, it has usually closed its
 /// connections.
@@ -38,6 +36,8 @@ pub(crate) struct Rotation {
     contacts: Vec<Cell<Contact>>,
     /// When each of `nodes` last reported that it is shutting down.
     stopping: Vec<Cell<Option<Instant>>>,
+    /// The probe of each of `nodes`.
+    probes: Vec<Probe>,
 }
 
 /// How the last request to a server has ended. Servers are tried in this order.
@@ -49,9 +49,10 @@ enum Contact {
 }
 
 impl Rotation {
-    pub(crate) fn new(nodes: Vec<(String, NodeClient)>) -> Rotation {
+    pub(crate) fn new(nodes: Vec<(String, NodeClient)>, timeout: Duration) -> Rotation {
+        let probes = vec![Probe::new(timeout); nodes.len()];
         let contacts = vec![Cell::new(Contact::Untried); nodes.len()];
-        Rotation { contacts, stopping: vec![Cell::new(None); nodes.len()], nodes }
+        Rotation { contacts, stopping: vec![Cell::new(None); nodes.len()], probes, nodes }
     }
 
     pub(crate) fn mark_stopping(&self, index: usize) {
@@ -84,88 +85,90 @@ impl Rotation {
         order
     }
 
-    /// Yields each server's index as soon as it is known whether the server responds. One that
-    /// responded last time is not asked again.
-    pub(crate) fn probe(&self) -> impl StreamExt<Item = (usize, Result<(), RpcError>)> + Unpin {
-        self.take_turns(move |index, turn| async move {
-            let request = async |node: &NodeClient| match self.contacts[index].get() {
-                Contact::Responded => Ok(()),
-                _ => node.status(context()).await.map(drop),
-            };
-            let (_, result) = self.ask_in_turn(index, turn, &request).await;
-            (index, result)
+    pub(crate) fn has_responded(&self, index: usize) -> bool {
+        self.contacts[index].get() == Contact::Responded
+    }
+
+    /// Makes an idempotent attempt with each server's index, and yields the results as they arrive.
+    /// With a `retry_delay`, each server is tried again that long after its result, so a silent
+    /// server does not hold up the retries of the others.
+    pub(crate) fn attempts<T, E>(
+        &self,
+        attempt: impl AsyncFn(usize) -> Result<T, E> + Copy,
+        retry_delay: Option<Duration>,
+    ) -> impl Stream<Item = (usize, Result<T, E>)> + Unpin {
+        // The lock is fair, so the servers get their turns in the order in which they ask.
+        let turns = Rc::new(Mutex::new(()));
+        let start = move |index, delay: Option<Duration>| {
+            let turns = turns.clone();
+            async move {
+                if let Some(delay) = delay {
+                    sleep(delay).await;
+                }
+                // A forced yield to other tasks would cost this server its place.
+                let turn = unconstrained(turns.lock()).await;
+                (index, self.take_turn(index, turn, attempt).await)
+            }
+        };
+
+        let mut attempts: FuturesUnordered<_> =
+            self.order().into_iter().map(|index| start(index, None)).collect();
+        let mut last_index = None;
+        poll_fn(move |context| {
+            if let Some(index) = last_index.take()
+                && retry_delay.is_some()
+            {
+                attempts.push(start(index, retry_delay));
+            }
+            let next = attempts.poll_next_unpin(context);
+            if let Poll::Ready(Some((index, _))) = &next {
+                last_index = Some(*index);
+            }
+            next
         })
     }
 
-    /// Yields the responses as they arrive, each with its server's address.
-    pub(crate) fn ask<'a, T: 'a>(
-        &'a self,
-        request: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
-    ) -> impl StreamExt<Item = (&'a str, Result<T, RpcError>)> + Unpin {
-        self.take_turns(move |index, turn| self.ask_in_turn(index, turn, request))
-    }
-
-    fn take_turns<F>(&self, attempt: impl Fn(usize, Turn) -> F) -> FuturesUnordered<F> {
-        let current = watch::Sender::new(0);
-        let attempts = FuturesUnordered::new();
-        for (position, index) in self.order().into_iter().enumerate() {
-            attempts.push(attempt(index, Turn { position, current: current.clone() }));
-        }
-        attempts
-    }
-
-    /// Waits for the turn of the server at `index`, and sends it the request.
-    async fn ask_in_turn<T>(
+    async fn take_turn<T, E>(
         &self,
         index: usize,
-        turn: Turn,
-        request: &impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
-    ) -> (&str, Result<T, RpcError>) {
-        let (address, node) = &self.nodes[index];
-        turn.wait().await;
-
-        // Probe the server while the request is pending. If a probe fails, let the next server
-        // start, but keep waiting for this one's response.
-        let probe = async {
-            while is_worth_waiting_for(node).await {}
-            self.set_failed(index, true);
-            turn.pass_on();
-            pending().await
+        turn: MutexGuard<'_, ()>,
+        attempt: impl AsyncFn(usize) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let second_attempt = async {
+            sleep(self.probes[index].overdue_after).await;
+            // Boxed, because few requests get this far.
+            Box::pin(self.wait_for_reconnect(index, turn)).await;
+            Box::pin(attempt(index)).await
         };
-        let answer = portable_tokio::select! {
-            answer = request(node) => answer,
-            answer = probe => answer,
+        let result = portable_tokio::select! {
+            biased;
+            result = attempt(index) => result,
+            result = second_attempt => result,
         };
-
-        self.set_failed(index, answer.is_err());
-        turn.pass_on();
-        (address.as_str(), answer)
-    }
-}
-
-/// A server's place in the order in which one request is sent to the servers.
-struct Turn {
-    position: usize,
-    /// The highest position that may send, shared by all servers. Initially 0; never decreases.
-    current: watch::Sender<usize>,
-}
-
-impl Turn {
-    /// Waits until the previous server has passed the turn on.
-    async fn wait(&self) {
-        // This cannot fail, because `self` holds a sender.
-        let _ = self.current.subscribe().wait_for(|current| *current >= self.position).await;
+        self.set_failed(index, result.is_err());
+        result
     }
 
-    /// Allows the next server to send.
-    fn pass_on(&self) {
-        self.current.send_modify(|current| *current = (self.position + 1).max(*current));
+    /// Passes the turn on if the server becomes suspect. Returns if it then responds on a new
+    /// connection, because a request on the old one may be lost.
+    async fn wait_for_reconnect(&self, index: usize, turn: MutexGuard<'_, ()>) {
+        let mut findings = self.probes[index].subscribe(self.node(index));
+        let reconnects = findings.borrow().reconnects;
+        let _ = timeout(RESPONSE_TIMEOUT, findings.wait_for(|found| found.is_suspect)).await;
+        self.set_failed(index, true);
+        drop(turn);
+        let _ = findings.wait_for(|found| found.reconnects > reconnects).await;
     }
-}
 
-/// Waits a moment, and then probes the server. Returns whether it responds and knows a leader.
-async fn is_worth_waiting_for(node: &NodeClient) -> bool {
-    sleep(STATUS_TIMEOUT).await;
-    let response = timeout(STATUS_TIMEOUT, node.status(context())).await;
-    response.is_ok_and(|response| response.is_ok_and(|status| status.leader.is_some()))
+    /// Waits until a server that has just been sent a request becomes suspect.
+    pub(crate) async fn wait_until_suspect(&self, index: usize) {
+        sleep(self.probes[index].overdue_after).await;
+        let mut findings = self.probes[index].subscribe(self.node(index));
+        let _ = findings.wait_for(|found| found.is_suspect).await;
+    }
+
+    pub(crate) fn node(&self, index: usize) -> &NodeClient {
+        let (_, node) = &self.nodes[index];
+        node
+    }
 }

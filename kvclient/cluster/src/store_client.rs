@@ -2,26 +2,26 @@
 //! expires.
 
 use crate::auth::AuthRequest;
-use crate::cluster::{Cluster, Options, describe_rpc_error};
+use crate::cluster::{Cluster, NEXT_RESPONSE_TIMEOUT, Options};
 use crate::protocol::{Consistency, Events, NodeClient, NodeError};
-use futures::StreamExt;
+use crate::refusal::AttemptError;
+use crate::retry::{Failures, RequestError, cutoff};
 use kv_store::auth::AuthError;
 use kv_store::{Answer, Command, CommandError, Keys, LeaseId, Read, Revision};
 use kvclient::KvError;
 use labrpc::context;
-use labrpc::tcp::Unreachable;
-use portable_tokio::time::{Instant, sleep, timeout_at};
+use portable_tokio::time::{Instant, sleep};
 use raftlab_types::KvOutcome;
-use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tarpc::client::RpcError;
 
-/// Timeout for a response from one server.
+/// How long a request waits for one server at most, before it also tries the next.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longer timeouts, such as `Duration::MAX`, could overflow a deadline.
 pub(crate) const MAX_TIMEOUT: Duration = Duration::from_secs(u32::MAX as u64);
-/// Delay between retry rounds.
+/// Delay before a server is tried again.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Maximum time that a server may hold a watch request before responding.
 const WATCH_TIMEOUT_MS: u64 = 4_000;
@@ -51,6 +51,18 @@ impl From<CommandError> for Failure {
     }
 }
 
+impl From<RequestError<'_>> for Failure {
+    fn from(error: RequestError<'_>) -> Failure {
+        match error {
+            RequestError::Refused(
+                error @ (NodeError::Invalid(_) | NodeError::TooLarge(_) | NodeError::Auth(_)),
+            ) => Failure::Usage(error.to_string()),
+            RequestError::Refused(error) => Failure::Cluster(error.to_string()),
+            RequestError::Failed(failures) => Failure::Cluster(failures.message()),
+        }
+    }
+}
+
 impl From<KvError> for Failure {
     fn from(error: KvError) -> Failure {
         match error {
@@ -72,7 +84,7 @@ impl From<KvError> for Failure {
 pub struct StoreClient {
     /// The connections.
     pub cluster: Cluster,
-    /// The options for each server.
+    /// The options for a separate connection to one server.
     pub options: Options,
     /// How long a request is retried.
     pub timeout: Duration,
@@ -85,11 +97,9 @@ impl StoreClient {
     /// with all its retries.
     pub fn new(servers: Vec<String>, options: Options) -> StoreClient {
         let timeout = options.timeout.min(MAX_TIMEOUT);
-        // Leave time for the other servers if one does not respond.
-        let options = Options { timeout: timeout.min(RESPONSE_TIMEOUT), ..options };
         StoreClient {
-            cluster: Cluster::new(servers, options.clone()),
-            options,
+            cluster: Cluster::new(servers, Options { timeout, ..options.clone() }),
+            options: Options { timeout: timeout.min(RESPONSE_TIMEOUT), ..options },
             timeout,
             notify: |_| {},
         }
@@ -101,8 +111,21 @@ impl StoreClient {
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, Failure> {
-        let result = self.request_with_retries(request, None).await?;
-        Ok(result.expect("closed connections are retried without a limit"))
+        Ok(self.try_ask(request).await?)
+    }
+
+    /// Like [`ask`](Self::ask), but keeps the type of the error.
+    pub(crate) async fn try_ask<T>(
+        &self,
+        request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<T, RequestError<'_>> {
+        let attempt = async |index| Ok(request(self.cluster.rotation.node(index)).await??);
+        self.cluster.retry(self.deadline(), attempt, |_| false).await
+    }
+
+    /// Returns the deadline of a request that starts now.
+    pub(crate) fn deadline(&self) -> Instant {
+        self.cluster.deadline_after(self.timeout)
     }
 
     /// Like [`ask`](Self::ask), for calls that older servers do not support. Those servers close
@@ -111,68 +134,67 @@ impl StoreClient {
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<Option<T>, Failure> {
-        // A restarting server also closes the connection, but it would not do so in two separate
-        // rounds.
-        self.request_with_retries(request, Some(2)).await
+        // A restarting server also closes the connection, but it would not do so twice.
+        let closed = RefCell::new(BTreeSet::new());
+        let has_older_server = Cell::new(false);
+        let attempt = async |index| {
+            let response =
+                request(self.cluster.rotation.node(index)).await.map_err(AttemptError::from);
+            if matches!(response, Err(AttemptError::Closed)) && !closed.borrow_mut().insert(index) {
+                has_older_server.set(true);
+            }
+            Ok(response??)
+        };
+
+        // A server that refuses the call supports it, and one that has not responded yet may too.
+        let deadline = self.deadline();
+        let cutoff = cutoff(deadline, RESPONSE_TIMEOUT);
+        let is_unsupported = |failures: &Failures<'_>| {
+            has_older_server.get()
+                && failures.refusal().is_none()
+                && (failures.are_complete() || Instant::now() >= cutoff)
+        };
+        match self.cluster.retry(deadline, attempt, is_unsupported).await {
+            Ok(answer) => Ok(Some(answer)),
+            Err(RequestError::Failed(failures)) if is_unsupported(&failures) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
     }
 
-    /// Retries the request until a server executes it. Returns `None` once `max_closed_rounds`
-    /// rounds have failed because servers closed the connection.
-    async fn request_with_retries<T>(
+    /// Sends the next request of a stream, however long the cluster is unavailable. Fails only if
+    /// waiting cannot help.
+    pub(crate) async fn resume<T>(
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
-        max_closed_rounds: Option<usize>,
-    ) -> Result<Option<T>, Failure> {
-        let deadline = Instant::now() + self.timeout;
-        // The timeout may expire in the middle of a round, so keep the errors from earlier rounds.
-        let mut reasons = BTreeMap::new();
-        let mut closed_rounds = 0;
+    ) -> Result<T, RequestError<'_>> {
+        let attempt = async |index| Ok(request(self.cluster.rotation.node(index)).await??);
+        let mut warned = false;
+        // Servers may reject a client for a moment while certificates are replaced, so believe
+        // them only if they still do after a whole timeout.
+        let mut was_rejected = false;
         loop {
-            // Ask each server once. Stop at a result, or at an error that every server would give.
-            let mut answers = self.cluster.answers(&request);
-            let mut disconnected = false;
-            let mut refused = false;
-            while let Ok(Some((address, answer))) = timeout_at(deadline, answers.next()).await {
-                let error = match answer {
-                    Ok(Ok(answer)) => return Ok(Some(answer)),
-                    Ok(Err(
-                        error @ (NodeError::Invalid(_)
-                        | NodeError::TooLarge(_)
-                        | NodeError::Auth(_)),
-                    )) => {
-                        return Err(Failure::Usage(error.to_string()));
-                    }
-                    Ok(Err(error @ NodeError::NoSpace)) => {
-                        return Err(Failure::Cluster(error.to_string()));
-                    }
-                    Ok(Err(error)) => {
-                        refused = true;
-                        error.to_string()
-                    }
-                    Err(error) => {
-                        if matches!(error, RpcError::Shutdown | RpcError::Channel(_)) {
-                            disconnected = true;
-                        }
-                        describe_rpc_error(&error)
-                    }
-                };
-                reasons.insert(address, error);
+            let is_final = move |failures: &Failures<'_>| was_rejected && failures.are_permanent();
+            let error = match self.cluster.retry(self.deadline(), &attempt, is_final).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            match &error {
+                RequestError::Refused(refusal) if refusal.is_permanent() => return Err(error),
+                RequestError::Failed(failures) if is_final(failures) => return Err(error),
+                RequestError::Failed(failures) => was_rejected = failures.are_permanent(),
+                RequestError::Refused(_) => was_rejected = false,
             }
 
-            // A round suggests older servers if one closed the connection and none understood the
-            // call well enough to refuse it.
-            if disconnected && !refused {
-                closed_rounds += 1;
-            }
-            if max_closed_rounds == Some(closed_rounds) {
-                return Ok(None);
-            }
-
-            if Instant::now() + RETRY_DELAY >= deadline {
-                return Err(Failure::Cluster(self.cluster.timeout_message(&reasons)));
+            if !warned && !was_rejected {
+                warned = true;
+                self.report_outage(&Failure::from(error).to_string());
             }
             sleep(RETRY_DELAY).await;
         }
+    }
+
+    fn report_outage(&self, reason: &str) {
+        (self.notify)(&format!("{reason}. Retrying until a server responds"));
     }
 
     /// Retries a request until the cluster responds, no matter how long it is unavailable. Intended
@@ -187,7 +209,7 @@ impl StoreClient {
                 Err(Failure::Cluster(reason)) => {
                     if !warned {
                         warned = true;
-                        (self.notify)(&format!("{reason}. Retrying until a server responds"));
+                        self.report_outage(&reason);
                     }
                     sleep(RETRY_DELAY).await;
                 }
@@ -199,28 +221,24 @@ impl StoreClient {
     /// Fails if a server rejects this client's login, so that a wrong password is not retried until
     /// the timeout.
     pub async fn check_login(&self) -> Result<(), Failure> {
-        let whoami = async |node: &NodeClient| node.auth(context(), AuthRequest::WhoAmI).await;
-        let mut answers = self.cluster.answers(&whoami);
-        while let Some((_, answer)) = answers.next().await {
-            match answer {
-                Ok(Ok(_)) => break,
-                Ok(Err(NodeError::Auth(error))) => return Err(Failure::Usage(error.to_string())),
-                // A client without a certificate is refused during the handshake. A refusal
-                // because of the server's state says nothing about the login.
-                Err(RpcError::Send(error)) if self.options.credentials.is_some() => {
-                    if let Some(Unreachable { why, .. }) = error.downcast_ref::<Unreachable>()
-                        && why.kind() == ErrorKind::PermissionDenied
-                        && !NodeError::TRY_ANOTHER
-                            .map(|error| error.to_string())
-                            .contains(&why.to_string())
-                    {
-                        return Err(Failure::Usage(why.to_string()));
-                    }
+        let attempt = async |index| {
+            let response = self.cluster.rotation.node(index).auth(context(), AuthRequest::WhoAmI);
+            match response.await.map_err(AttemptError::from) {
+                // A server that predates users has no login to refuse.
+                Ok(Ok(_)) | Err(AttemptError::Closed) => Ok(Ok(())),
+                Ok(Err(error)) => Err(error.into()),
+                // Other versions may word the refusal of a login differently.
+                Err(AttemptError::Rejected(reason)) if self.options.credentials.is_some() => {
+                    Ok(Err(Failure::Usage(reason)))
                 }
-                Ok(Err(_)) | Err(_) => {}
+                Err(error) => Err(error),
             }
+        };
+        match self.cluster.try_each(self.deadline(), NEXT_RESPONSE_TIMEOUT, attempt).await {
+            Ok(verdict) => verdict,
+            Err(error @ RequestError::Refused(NodeError::Auth(_))) => Err(error.into()),
+            Err(_) => Ok(()),
         }
-        Ok(())
     }
 
     /// Reads from the store.
@@ -243,14 +261,8 @@ impl StoreClient {
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, Failure> {
-        let response = self.cluster.try_send_once(Instant::now() + self.timeout, request).await;
-        match response.map_err(Failure::Cluster)? {
-            Ok(answer) => Ok(answer),
-            Err(error @ (NodeError::Invalid(_) | NodeError::TooLarge(_) | NodeError::Auth(_))) => {
-                Err(Failure::Usage(error.to_string()))
-            }
-            Err(error) => Err(Failure::Cluster(error.to_string())),
-        }
+        let response = self.cluster.try_send_once(self.deadline(), request).await;
+        response.map_err(Failure::Cluster)?.map_err(|error| RequestError::Refused(error).into())
     }
 
     /// Returns the events for these keys starting at a revision, or an empty result if none occur
@@ -267,10 +279,13 @@ impl StoreClient {
     }
 
     /// Returns the next events, or an empty result if none occur within a few seconds. Retries
-    /// until a server responds.
+    /// until a server responds, unless the client is refused for a reason that cannot heal.
     pub async fn next_events(&self, keys: &Keys, from: Revision) -> Result<Events, Failure> {
         let within_ms = self.watch_timeout_ms();
-        self.retry_forever(async || self.events(keys, Some(from), within_ms).await).await
+        let poll = async |node: &NodeClient| {
+            node.events(context(), keys.clone(), Some(from), within_ms).await
+        };
+        self.resume(poll).await?.map_err(Failure::from)
     }
 
     /// Returns how long a server may hold a watch request without being considered unresponsive.
@@ -281,21 +296,32 @@ impl StoreClient {
     /// Creates a lease with this TTL.
     pub async fn grant(&self, seconds: u32) -> Result<LeaseId, Failure> {
         let lease = random_lease_id()?;
+        let sent_at = Instant::now();
         self.execute(&Command::Grant { lease, seconds: seconds.into() }).await?;
+        self.cluster.expiries.record(lease, sent_at, seconds.into());
         Ok(lease)
     }
 
     /// Renews a lease. Returns its remaining TTL in seconds, measured from the time of the call.
     pub async fn renew(&self, lease: LeaseId) -> Result<i64, Failure> {
-        let seconds = self.ask(async |node| node.renew(context(), vec![lease]).await).await?;
-        match seconds.first() {
-            Some(seconds) if *seconds > 0 => Ok(*seconds),
-            _ => Err(CommandError::NoLease.into()),
-        }
+        self.try_renew(lease).await?.map_err(Failure::from)
+    }
+
+    /// Like [`renew`](Self::renew), but keeps the types of the errors.
+    pub(crate) async fn try_renew(
+        &self,
+        lease: LeaseId,
+    ) -> Result<Result<i64, CommandError>, RequestError<'_>> {
+        let sent_at = Instant::now();
+        let seconds = self.try_ask(async |node| node.renew(context(), vec![lease]).await).await?;
+        let seconds = seconds.first().copied().unwrap_or(0);
+        self.cluster.expiries.record(lease, sent_at, seconds);
+        Ok(if seconds > 0 { Ok(seconds) } else { Err(CommandError::NoLease) })
     }
 
     /// Ends a lease, and deletes its keys.
     pub async fn revoke(&self, lease: LeaseId) -> Result<(), Failure> {
+        self.cluster.expiries.forget(lease);
         self.execute(&Command::Revoke(lease)).await.map(drop)
     }
 }

@@ -5,16 +5,15 @@
 //! [`REQUEST`] to its hello. The server then reserves an ID that no other client has had, and
 //! appends the header of its cluster's traces. Earlier versions ignore both additions.
 
-use crate::cluster::{Cluster, client_hello};
-use crate::handshake::{self, ANONYMOUS_CLIENT, ClientExtension, Purpose};
-use crate::rotation::STATUS_TIMEOUT;
-use crate::single_write::{MAGIC, Reservation};
-use crate::store_client::{Failure, RETRY_DELAY};
+use crate::cluster::Cluster;
+use crate::refusal::AttemptError;
+use crate::single_write::Reservation;
+use crate::store_client::Failure;
 use kvclient::{KvError, Patience};
 use labrpc::real::RealHost;
 use labrpc::schema::{Durability, Header, Node, Record, RunId, SCHEMA};
 use labrpc::{JsonLines, Sink, decode, encode, private, system};
-use portable_tokio::time::{Instant, sleep, timeout};
+use portable_tokio::time::Instant;
 use raftlab_types::{KvCall, KvOutcome, Server};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
@@ -97,8 +96,12 @@ impl Cluster {
         timeouts: Patience,
         folder: &Path,
     ) -> Result<Result<KvOutcome, KvError>, Failure> {
-        let (Reservation { lease, status }, header) = self.reserve_traced(timeouts).await?;
-        let members = self.locate(&status, STATUS_TIMEOUT).await;
+        let start = Instant::now();
+        let deadline = self.deadline_after(timeouts.operation);
+        let reserve = async |index| self.reserve_traced(index).await;
+        let (Reservation { lease, status }, header) =
+            self.retry(deadline, reserve, |_| false).await?;
+        let members = self.locate(&status, start.elapsed(), deadline).await;
         // Try the server that made the reservation first.
         let mut members: Vec<_> = members.iter().collect();
         members.sort_by_key(|(server, _)| **server != status.server);
@@ -120,8 +123,15 @@ impl Cluster {
         let (host, trace) = open().map_err(|error| trace_error(error, "Nothing was sent"))?;
 
         // The ID is not given back, because a client number may start only once in a trace.
-        let mut client = self.client_with_host(host, &status, lease, members, timeouts);
-        let result = client.operate(call).await;
+        let operation = deadline.saturating_duration_since(Instant::now());
+        let remaining = Patience { operation, ..timeouts };
+        let mut client = self.client_with_host(host, &status, lease, members, remaining);
+        client.assume_ready();
+        let result = client.operate(call).await.map_err(|error| match error {
+            KvError::NoQuorum { .. } => KvError::NoQuorum { within: timeouts.operation },
+            KvError::Unknown { .. } => KvError::Unknown { within: timeouts.operation },
+            error => error,
+        });
         client.stop();
 
         let consequence = "The operation was sent; read the key before you retry";
@@ -129,46 +139,16 @@ impl Cluster {
         Ok(result)
     }
 
-    /// Obtains a client ID and the trace header. Asks each server in turn, for as many rounds as
-    /// the timeout allows.
-    async fn reserve_traced(&self, timeouts: Patience) -> Result<(Reservation, Header), Failure> {
-        let deadline = Instant::now() + timeouts.operation;
-        loop {
-            let mut reasons = Vec::new();
-            for (address, _) in self.nodes() {
-                match timeout(timeouts.attempt, self.request_reservation(address)).await {
-                    Ok(Ok(reserved)) => return Ok(reserved),
-                    Ok(Err(error)) => reasons.push(format!("{address}: {error}")),
-                    Err(_) => reasons.push(format!("{address}: handshake timed out")),
-                }
-            }
-
-            if Instant::now() + RETRY_DELAY >= deadline {
-                let reasons = reasons.join("; ");
-                return Err(Failure::Cluster(format!("cannot start a traced client: {reasons}")));
-            }
-            sleep(RETRY_DELAY).await;
-        }
-    }
-
     /// Obtains a client ID and the trace header from one server. Only a handshake is needed for
     /// that.
-    async fn request_reservation(&self, address: &str) -> io::Result<(Reservation, Header)> {
-        let options = &self.options;
-        let hello = client_hello(ANONYMOUS_CLIENT, Purpose::Node, options);
-        let extension =
-            ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
-        let extension = [&encode(&extension), REQUEST].concat();
-        let (socket, _) = system::connect(address).await?;
-        let (_, reply) = handshake::call(socket, &hello, &extension, options.tls.as_ref()).await?;
-        reply.answer.map_err(io::Error::other)?;
-
-        let reserved = reply.extension.strip_prefix(MAGIC);
-        let reserved = reserved.ok_or_else(|| io::Error::other("the server is not ready"))?;
-        let (reservation, ClusterDescription { name, id, voters, servers }) = decode(reserved)
-            .map_err(|_| {
-                io::Error::other("the server runs an earlier version; upgrade it, or omit --trace")
-            })?;
+    async fn reserve_traced(&self, index: usize) -> Result<(Reservation, Header), AttemptError> {
+        let error = |reason: &str| AttemptError::Other(reason.to_owned());
+        let (_, reserved) = self.request_reservation(index, REQUEST).await?;
+        let reserved = reserved.ok_or_else(|| error("the server is not ready"))?;
+        let Ok((reservation, ClusterDescription { name, id, voters, servers })) = decode(&reserved)
+        else {
+            return Err(error("the server runs an earlier version; upgrade it, or omit --trace"));
+        };
         Ok((reservation, header(&name, id, voters, servers)))
     }
 }

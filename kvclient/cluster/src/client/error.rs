@@ -1,6 +1,7 @@
 //! The errors of a [`Client`](super::Client).
 
 use crate::protocol::NodeError;
+use crate::retry::RequestError;
 use crate::store_client::Failure;
 use kv_store::CommandError;
 
@@ -34,13 +35,25 @@ pub enum Cause {
     Unavailable(String),
 }
 
+impl From<RequestError<'_>> for Error {
+    fn from(error: RequestError<'_>) -> Error {
+        match error {
+            RequestError::Refused(NodeError::Auth(denial)) => Error::refused(denial.into()),
+            RequestError::Failed(failures) if failures.are_permanent() => {
+                Cause::Invalid(failures.message()).into()
+            }
+            error => Error::from_read(error.into()),
+        }
+    }
+}
+
 impl Error {
-    pub(super) fn refused(error: CommandError) -> Error {
+    pub(crate) fn refused(error: CommandError) -> Error {
         Cause::Refused(error).into()
     }
 
     /// Converts the failure of a request that writes nothing.
-    pub(super) fn from_read(failure: Failure) -> Error {
+    pub(crate) fn from_read(failure: Failure) -> Error {
         match failure {
             Failure::No(reason) | Failure::Usage(reason) => Cause::Invalid(reason).into(),
             Failure::Cluster(reason) => Cause::Unavailable(reason).into(),

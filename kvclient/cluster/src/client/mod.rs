@@ -17,7 +17,7 @@ pub use watch::Watch;
 
 use crate::auth::keys_with_prefix;
 use crate::cluster::ClusterError;
-use crate::lease::HeldLease;
+use crate::lease::keep_alive;
 use crate::protocol::{Consistency, MAX_REQUEST_BYTES, NodeClient};
 use crate::store_client::{Failure, StoreClient, random_lease_id};
 use kv_store::Command;
@@ -159,7 +159,13 @@ impl Client {
     /// Creates a lease that ends unless it is renewed within this many seconds.
     pub async fn grant(&self, seconds: u32) -> Result<LeaseId, Error> {
         let lease = random_lease_id().map_err(Error::from_read)?;
+        let sent_at = Instant::now();
         self.write(Command::grant(lease, seconds.into())).await?;
+        let record = async move |store: &StoreClient| {
+            store.cluster.expiries.record(lease, sent_at, seconds.into());
+        };
+        // Without the record, `keep_alive` only gives up sooner.
+        let _ = self.worker.spawn(record).await;
         Ok(lease)
     }
 
@@ -170,23 +176,18 @@ impl Client {
 
     /// Renews a lease until the future is dropped. Returns only if the lease has ended, or could
     /// not be renewed for half of its time to live; stop the work that depends on it then.
+    ///
+    /// The first renewal may take half of the time that is left since this client granted or
+    /// renewed the lease. If it has done neither within the time to live, the lease may have expired
+    /// already, and the limit is 0.9 s. Call [`renew`](Client::renew) before you rely on such a lease.
     pub async fn keep_alive(&self, lease: LeaseId) -> Error {
-        let task = async move |store: &StoreClient| {
-            let sent_at = Instant::now();
-            let held = match renew(store, lease).await {
-                Ok(ttl) => HeldLease::new(lease, ttl, sent_at),
-                Err(error) => return error,
-            };
-            match held.keep_alive(store, "contact with the cluster").await {
-                Failure::No(_) => Error::refused(CommandError::NoLease),
-                failure => Error::from_read(failure),
-            }
-        };
+        let task = async move |store: &StoreClient| keep_alive(store, lease).await;
         self.worker.spawn(task).await.unwrap_or_else(|_| worker::task_failed())
     }
 
     /// Ends a lease, and deletes its keys.
     pub async fn revoke(&self, lease: LeaseId) -> Result<(), Error> {
+        let _ = self.worker.spawn(async move |store| store.cluster.expiries.forget(lease)).await;
         self.write(Command::Revoke(lease)).await.map(drop)
     }
 
@@ -199,7 +200,7 @@ impl Client {
 
         let response = self.worker.spawn(async move |store| {
             let execute = async |node: &NodeClient| node.execute(context(), command.clone()).await;
-            store.cluster.try_send_once(Instant::now() + store.timeout, execute).await
+            store.cluster.try_send_once(store.deadline(), execute).await
         });
         let Ok(response) = response.await else { return Err(Error::OutcomeUnknown) };
         response.map_err(Cause::Unavailable)?.map_err(Error::from_write)?.map_err(Error::refused)
@@ -208,16 +209,17 @@ impl Client {
 
 /// Reports a wrong address, certificate or password before the first request.
 async fn check_connection(store: &StoreClient) -> Result<(), Failure> {
+    // The client has no other requests yet, and is dropped if this fails.
+    store.cluster.shared_deadline.set(Some(store.deadline()));
     if store.options.credentials.is_some() {
         store.check_login().await?;
     }
-    store.ask(async |node| node.status(context()).await.map(Ok)).await.map(drop)
+    store.ask(async |node| node.status(context()).await.map(Ok)).await?;
+    store.cluster.shared_deadline.set(None);
+    Ok(())
 }
 
 async fn renew(store: &StoreClient, lease: LeaseId) -> Result<Duration, Error> {
-    let request = async |node: &NodeClient| Ok(node.renew(context(), vec![lease]).await?.map(Ok));
-    match ask(store, request).await?[..] {
-        [seconds] if seconds > 0 => Ok(Duration::from_secs(seconds.unsigned_abs())),
-        _ => Err(Error::refused(CommandError::NoLease)),
-    }
+    let seconds = store.try_renew(lease).await?.map_err(Error::refused)?;
+    Ok(Duration::from_secs(seconds.unsigned_abs()))
 }

@@ -1,9 +1,9 @@
 //! Watches, which resume on another server after a failure.
 
-use super::error::{Cause, Error};
+use super::error::Error;
 use super::worker::{Worker, ask, task_failed};
-use crate::protocol::Events;
-use crate::store_client::{RETRY_DELAY, StoreClient};
+use crate::protocol::{Events, NodeClient};
+use crate::store_client::StoreClient;
 use kv_store::{Event, Keys, Revision};
 use labrpc::context;
 use tokio::sync::{mpsc, oneshot};
@@ -30,7 +30,10 @@ impl Watch {
     ) -> Result<Watch, Error> {
         // The first response comes at once, and fixes the revision at which the watch starts.
         let first_keys = keys.clone();
-        let first = worker.read(async move |store| poll(store, &first_keys, from, 0).await).await?;
+        let poll = async move |node: &NodeClient| {
+            node.events(context(), first_keys.clone(), from, 0).await
+        };
+        let first = worker.read(async move |store| ask(store, poll).await).await?;
 
         let (sender, events) = mpsc::channel(BUFFERED_EVENTS);
         let end = worker.spawn(async move |store| forward(store, &keys, first, sender).await);
@@ -41,7 +44,8 @@ impl Watch {
     /// loses no event.
     ///
     /// # Errors
-    /// Fails for good if the next revision has been compacted, or the permission is lost.
+    /// Fails for good if the next revision has been compacted, the login or the permission is lost,
+    /// or every server rejects the client.
     pub async fn next(&mut self) -> Result<Event, Error> {
         if let Some(error) = &self.error {
             return Err(error.clone());
@@ -53,15 +57,6 @@ impl Watch {
         self.error = Some(error.clone());
         Err(error)
     }
-}
-
-async fn poll(
-    store: &StoreClient,
-    keys: &Keys,
-    from: Option<Revision>,
-    within_ms: u64,
-) -> Result<Events, Error> {
-    ask(store, async |node| node.events(context(), keys.clone(), from, within_ms).await).await
 }
 
 /// Sends the events of `page` and all later ones, until the store refuses.
@@ -76,10 +71,14 @@ async fn forward(
             // This fails only if the watch was dropped, which also cancels this task.
             let _ = sender.send(event).await;
         }
-        match poll(store, keys, Some(page.next), store.watch_timeout_ms()).await {
-            Ok(next) => page = next,
-            Err(Error::NotApplied(Cause::Unavailable(_))) => tokio::time::sleep(RETRY_DELAY).await,
-            Err(error) => return error,
+        let from = Some(page.next);
+        let poll = async |node: &NodeClient| {
+            node.events(context(), keys.clone(), from, store.watch_timeout_ms()).await
+        };
+        match store.resume(poll).await {
+            Ok(Ok(next)) => page = next,
+            Ok(Err(error)) => return Error::refused(error),
+            Err(error) => return error.into(),
         }
     }
 }

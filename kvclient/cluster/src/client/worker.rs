@@ -2,7 +2,7 @@
 
 use super::error::{Cause, Error};
 use crate::cluster::Options;
-use crate::protocol::{NodeClient, NodeError, StoreResult};
+use crate::protocol::{NodeClient, StoreResult};
 use crate::store_client::StoreClient;
 use std::io;
 use std::rc::Rc;
@@ -81,9 +81,5 @@ pub(super) async fn ask<T>(
     store: &StoreClient,
     request: impl AsyncFn(&NodeClient) -> Result<StoreResult<T>, RpcError>,
 ) -> Result<T, Error> {
-    let answer = store.ask(async |node| match request(node).await? {
-        Err(NodeError::Auth(denial)) => Ok(Ok(Err(denial.into()))),
-        response => Ok(response),
-    });
-    answer.await.map_err(Error::from_read)?.map_err(Error::refused)
+    store.try_ask(request).await?.map_err(Error::refused)
 }

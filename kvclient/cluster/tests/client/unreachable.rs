@@ -8,6 +8,7 @@ use std::cell::Cell;
 use std::net::TcpListener;
 use std::time::Duration;
 use tarpc::client::RpcError;
+use tokio::task::LocalSet;
 
 fn client_with(options: Options) -> (StoreClient, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -19,7 +20,8 @@ fn client_with(options: Options) -> (StoreClient, TcpListener) {
 async fn a_write_that_was_never_sent_names_the_server() {
     let timeout = Duration::from_millis(100);
     let (client, _listener) = client_with(Options { timeout, ..Options::default() });
-    let error = client.grant(1).await.expect_err("no server responds").to_string();
+    let result = LocalSet::new().run_until(client.grant(1)).await;
+    let error = result.expect_err("no server responds").to_string();
     assert!(error.contains("127.0.0.1") && !error.contains("unknown"), "{error}");
 }
 
@@ -27,7 +29,8 @@ async fn a_write_that_was_never_sent_names_the_server() {
 async fn a_password_that_no_server_would_read_is_reported() {
     let credentials = Some(Credentials::Password("ann".into(), Secret("x".repeat(5_000))));
     let (client, _listener) = client_with(Options { credentials, ..Options::default() });
-    let error = client.cluster.members().await.expect_err("nothing is sent").to_string();
+    let result = LocalSet::new().run_until(client.cluster.members()).await;
+    let error = result.expect_err("nothing is sent").to_string();
     assert!(error.contains("too long"), "{error}");
 }
 
@@ -37,7 +40,8 @@ async fn a_lock_can_be_interrupted_before_it_has_a_lease() {
         let (client, _listener) = client_with(Options { timeout, ..Options::default() });
         let request = LockRequest { name: "a", seconds: 10, timeout: Some(timeout) };
         let interrupted = tokio::task::yield_now();
-        let result = with_lock(&client, request, ("", ""), interrupted, async |_, _| Ok(())).await;
+        let lock = with_lock(&client, request, ("", ""), interrupted, async |_, _| Ok(()));
+        let result = LocalSet::new().run_until(lock).await;
         assert_eq!(result, Err(Failure::No("interrupted while waiting".to_owned())));
     }
 }

@@ -26,6 +26,7 @@ mod bursts;
 mod certificates;
 mod connections;
 mod copies;
+mod deadlines;
 mod etcd;
 mod full;
 mod leases;
@@ -42,6 +43,7 @@ mod servers;
 mod services;
 mod slow_disks;
 mod users;
+mod watches;
 
 use crate::world::simulate;
 use futures::future::LocalBoxFuture;
@@ -59,6 +61,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         certificates::CASES,
         connections::CASES,
         copies::CASES,
+        deadlines::CASES,
         full::CASES,
         leases::CASES,
         limits::CASES,
@@ -72,6 +75,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         services::CASES,
         slow_disks::CASES,
         users::CASES,
+        watches::CASES,
     ]
     .concat()
 }
