@@ -54,8 +54,9 @@ pub(crate) struct Arguments {
     /// instead, set KV_TOKEN.
     #[arg(long = "user", id = "login", global = true, value_name = "NAME")]
     user: Option<String>,
-    /// How long to keep trying (10s by default). For `lock` and `elect`: how long to wait for the
-    /// lock or for leadership (no limit by default; `0s` tries once). For `cluster restart`: how
+    /// How long a command may take, from connecting to its last retry (10s by default). For streams
+    /// and bulk commands: the limit for each request. For `lock` and `elect`: how long to wait for
+    /// the lock or for leadership (no limit by default; `0s` tries once). For `cluster restart`: how
     /// long to wait for each server (5m by default).
     #[arg(long, global = true, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
@@ -263,6 +264,44 @@ enum Command {
     Tls(TlsCommand),
 }
 
+impl Command {
+    /// Whether the command may take any time, so that the timeout applies to each of its requests.
+    fn is_open_ended(&self) -> bool {
+        match self {
+            Command::List { .. }
+            | Command::Export { .. }
+            | Command::Import { .. }
+            | Command::Backup { .. }
+            | Command::Load(_)
+            | Command::Watch { .. }
+            | Command::Service(ServiceCommand::Watch { .. } | ServiceCommand::Deregister(_)) => {
+                true
+            }
+            Command::Get { prefix, .. } => *prefix,
+            Command::Cluster(command) => match command {
+                ClusterCommand::Join { .. }
+                | ClusterCommand::Leave { .. }
+                | ClusterCommand::Restart { .. }
+                | ClusterCommand::RotateCa { .. }
+                | ClusterCommand::FinalizeUpgrade => true,
+                ClusterCommand::MayStop { wait, .. } => *wait,
+                _ => false,
+            },
+            _ => self.keeps_lease(),
+        }
+    }
+
+    fn keeps_lease(&self) -> bool {
+        matches!(
+            self,
+            Command::Lock { .. }
+                | Command::Elect { value: Some(_), .. }
+                | Command::Lease(LeaseCommand::KeepAlive { .. })
+                | Command::Service(ServiceCommand::Run { .. })
+        )
+    }
+}
+
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { servers, cluster: name, tls, user, timeout, consistency, trace, command } =
         arguments;
@@ -314,36 +353,56 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut requester = log_in(servers, options, fallback).await?;
     requester.trace = trace;
 
-    let is_status_command = matches!(command, Command::Status { .. });
-    match run_command(&requester, command, consistency, timeout).await {
-        Err(Failure::Cluster(reason)) if !is_status_command => {
-            // Look for a better explanation. In particular, the protocol for plain writes cannot
-            // report that a login is required.
-            let login = tokio::time::timeout(LOGIN_CHECK_TIMEOUT, requester.check_login());
-            let (login, reason) = tokio::join!(login, status::explain(&requester, reason));
-            match login {
-                Ok(Err(refusal)) => Err(refusal),
-                Ok(Ok(())) | Err(_) => Err(Failure::Cluster(reason)),
-            }
-        }
-        result => result,
+    // If the login has used up the time, even an open-ended command fails now.
+    if command.is_open_ended() && requester.cluster.time_left() != Some(Duration::ZERO) {
+        requester.set_time_left(None);
     }
+
+    // The status explains itself, and the loss of a lease must be reported before it expires.
+    let needs_explanation = !matches!(command, Command::Status { .. }) && !command.keeps_lease();
+    let work = Box::pin(run_command(&requester, command, consistency, timeout));
+    if needs_explanation { explain_failure(&requester, work).await } else { work.await }
 }
 
-/// Creates a requester and checks its credentials. If they are refused, tries `fallback`.
+/// Runs a command, and looks for a better explanation if the cluster cannot execute it.
+async fn explain_failure(
+    requester: &Requester,
+    work: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
+    let diagnosis = async {
+        // The protocol for plain writes cannot report that a login is required.
+        let login = tokio::time::timeout(LOGIN_CHECK_TIMEOUT, requester.check_login());
+        tokio::join!(login, status::explain(requester))
+    };
+    let has_failed = |result: &Result<_, _>| matches!(result, Err(Failure::Cluster(_)));
+    let (result, findings) = requester.diagnose(work, has_failed, diagnosis).await;
+    let (Err(failure), Some((login, problems))) = (&result, findings) else { return result };
+    if let Ok(Err(refusal)) = login {
+        return Err(refusal);
+    }
+
+    let mut lines = vec![failure.to_string()];
+    lines.extend(problems);
+    Err(Failure::Cluster(lines.join("\n")))
+}
+
+/// Starts the deadline and checks the credentials. If they are refused, tries `fallback`.
 async fn log_in(
     servers: Vec<String>,
     options: Options,
     fallback: Option<Credentials>,
 ) -> Result<Requester, Failure> {
     let mut requester = Requester::new(servers.clone(), options.clone());
+    requester.set_time_left(Some(requester.timeout));
     if requester.options.credentials.is_some()
         && let Err(refusal) = requester.check_login().await
     {
         if fallback.is_none() {
             return Err(refusal);
         }
+        let time_left = requester.cluster.time_left();
         requester = Requester::new(servers, Options { credentials: fallback, ..options });
+        requester.set_time_left(time_left);
         requester.check_login().await?;
     }
     Ok(requester)

@@ -105,31 +105,27 @@ async fn change_membership(
     requester: &Requester,
     request: impl AsyncFn(&NodeClient) -> Result<Result<(), NodeError>, RpcError>,
 ) -> Result<(), Failure> {
-    // Whether a leader may have started the change.
-    let may_be_applied = Cell::new(false);
+    // The number of attempts with which a leader may have started the change. That includes those
+    // that are still waiting at the deadline.
+    let in_doubt = Cell::new(0);
     loop {
-        let progress = requester.ask(async |node| match request(node).await {
-            Ok(Ok(())) => Ok(Ok(ChangeProgress::Complete)),
-            Ok(Err(NodeError::UnderWay)) => Ok(Ok(ChangeProgress::UnderWay)),
-            Ok(Err(error)) => {
-                if error == NodeError::Unknown {
-                    may_be_applied.set(true);
-                }
-                Ok(Err(error))
+        let progress = requester.ask(async |node| {
+            in_doubt.set(in_doubt.get() + 1);
+            let response = request(node).await;
+            match &response {
+                Ok(Err(NodeError::UnderWay)) => return Ok(Ok(ChangeProgress::UnderWay)),
+                Ok(Err(NodeError::Unknown)) => {}
+                // Only a refusal, or an error while sending, proves that nothing was started.
+                Ok(Err(_)) | Err(RpcError::Send(_)) => in_doubt.set(in_doubt.get() - 1),
+                Ok(Ok(())) | Err(_) => {}
             }
-            Err(error) => {
-                // Only an error while sending proves that the server never saw the request.
-                if !matches!(error, RpcError::Send(_)) {
-                    may_be_applied.set(true);
-                }
-                Err(error)
-            }
+            Ok(response?.map(|()| ChangeProgress::Complete))
         });
 
         match progress.await {
             Ok(ChangeProgress::Complete) => return Ok(()),
-            Ok(ChangeProgress::UnderWay) => may_be_applied.set(true),
-            Err(Failure::Cluster(_)) if may_be_applied.get() => {
+            Ok(ChangeProgress::UnderWay) => {}
+            Err(Failure::Cluster(_)) if in_doubt.get() > 0 => {
                 return Err(Failure::Cluster(
                     "the leader failed before it replied, so the outcome of the membership change \
                      is unknown. Check the members with `kv cluster peers`"

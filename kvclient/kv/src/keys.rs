@@ -189,7 +189,7 @@ pub(crate) async fn put(
     value: Value,
     lease: Option<i64>,
 ) -> Result<(), Failure> {
-    let value = read_value(value)?;
+    let value = requester.wait_for_input(|| read_value(value))?;
     check_size(&key, &value)?;
     if lease.is_none()
         && let Some((key, value)) = as_text_pair(&key, &value)
@@ -202,7 +202,7 @@ pub(crate) async fn put(
 }
 
 pub(crate) async fn append(requester: &Requester, key: Bytes, value: Value) -> Result<(), Failure> {
-    let suffix = read_value(value)?;
+    let suffix = requester.wait_for_input(|| read_value(value))?;
     check_size(&key, &suffix)?;
 
     // Try the session-based client first. It changes nothing if the result would be too large.

@@ -13,6 +13,7 @@ mod backup;
 mod bytes;
 mod cli;
 mod cluster;
+mod deadline;
 #[cfg_attr(not(target_os = "linux"), path = "unguarded.rs")]
 mod guard;
 mod input;

@@ -2,14 +2,14 @@
 
 use crate::Failure;
 use kv_cluster::protocol::{Consistency, NodeError};
-use kv_cluster::{NodeClient, Options, StoreClient, resolve_server_name};
+use kv_cluster::{ClusterError, NodeClient, Options, StoreClient, resolve_server_name};
 use kvclient::{KvClient, KvError, Patience};
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome, Server};
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The store's client, with what only this program needs.
 pub(crate) struct Requester {
@@ -79,36 +79,26 @@ impl Requester {
     }
 
     fn timeouts(&self) -> Patience {
-        let attempt = self.timeout.min(Patience::default().attempt);
-        Patience { attempt, operation: self.timeout, ..Patience::default() }
+        Patience { operation: self.timeout, ..Patience::default() }
     }
 
     /// Applies a write at most once. Returns false if it changed nothing: a comparison failed, or
     /// an appended value would exceed one megabyte.
     pub(crate) async fn write(&self, call: KvCall) -> Result<bool, Failure> {
-        let deadline = Instant::now() + self.timeout;
-        let result = match &self.trace {
-            Some(folder) => {
-                Ok(self.cluster.operate_traced(call.clone(), self.timeouts(), folder).await?)
-            }
-            None => self.write_once(&call).await,
-        };
-
-        let outcome = match result {
-            Ok(outcome) => self.explain(outcome).await?,
-            Err(error) if error.is_store_full() => {
-                return Err(Failure::Cluster(NodeError::NoSpace.to_string()));
-            }
-            // The write was not sent. Fall back to an ordinary client, which tries every server.
-            Err(error) => {
-                let mut client = self.client_until(deadline, Some(error.to_string())).await?;
-                let outcome = self.explain(client.operate(call.clone()).await).await?;
-                if outcome != (KvOutcome::Unknown {}) {
-                    self.cluster.release_client(client).await;
+        let write = async {
+            match &self.trace {
+                Some(folder) => {
+                    self.cluster.operate_traced(call.clone(), self.timeouts(), folder).await
                 }
-                outcome
+                None => {
+                    self.connect(async || self.cluster.write_once(&call, self.timeouts()).await)
+                        .await
+                }
             }
         };
+        let has_failed = |result: &Result<_, _>| matches!(result, Ok(Err(_)));
+        let (result, is_full) = self.diagnose(write, has_failed, self.cluster.is_full()).await;
+        let outcome = result?.map_err(|error| write_failure(error, is_full == Some(true)))?;
 
         match outcome {
             KvOutcome::Done {} => Ok(true),
@@ -117,24 +107,6 @@ impl Requester {
                 Err(KvError::Nonsense { call: call.to_string(), got: actual.to_string() }.into())
             }
         }
-    }
-
-    /// Sends a write to the first server that accepts a connection. Unlike an ordinary client,
-    /// this learns at once if the store is full. It leaves most of the timeout for such a client.
-    async fn write_once(
-        &self,
-        call: &KvCall,
-    ) -> Result<Result<KvOutcome, KvError>, kv_cluster::ClusterError> {
-        let deadline = Instant::now() + self.timeout / 4;
-        let mut result = self.cluster.write_once(call, self.timeouts()).await;
-        for _ in 1..self.cluster.nodes().len() {
-            let was_not_sent = result.as_ref().is_err_and(|error| !error.is_store_full());
-            if !was_not_sent || Instant::now() >= deadline {
-                break;
-            }
-            result = self.cluster.write_once(call, self.timeouts()).await;
-        }
-        result
     }
 
     /// Reads a key as a traced client, if a trace is written. Returns the value if the response is
@@ -154,49 +126,48 @@ impl Requester {
 
     /// Converts the result of a write, and names a full store as the cause of a refusal.
     pub(crate) async fn explain<T>(&self, result: Result<T, KvError>) -> Result<T, Failure> {
-        let full = NodeError::NoSpace;
         match result {
-            Err(KvError::NoQuorum { .. }) if self.cluster.is_full().await => {
-                Err(Failure::Cluster(full.to_string()))
-            }
-            Err(error @ KvError::Unknown { .. }) if self.cluster.is_full().await => {
-                Err(Failure::Cluster(format!("{error}. Also, {full}")))
-            }
-            result => Ok(result?),
+            Ok(value) => Ok(value),
+            Err(error) => Err(write_failure(error, self.cluster.is_full().await)),
         }
     }
 
     /// Returns a client whose writes are applied at most once.
     pub(crate) async fn client(&self) -> Result<KvClient, Failure> {
-        self.client_until(Instant::now() + self.timeout, None).await
+        self.as_one_request(self.connect(async || self.cluster.client(self.timeouts()).await)).await
     }
 
-    /// `last_error` is the error to report if no attempt ends in time.
-    async fn client_until(
+    /// Repeats a step that fails if no server accepts the client, until the deadline.
+    async fn connect<T>(
         &self,
-        deadline: Instant,
-        mut last_error: Option<String>,
-    ) -> Result<KvClient, Failure> {
+        step: impl AsyncFn() -> Result<T, ClusterError>,
+    ) -> Result<T, Failure> {
+        let deadline = self.deadline_after(self.timeout);
+        let mut last_error = None;
         loop {
-            match timeout_at(deadline, self.cluster.client(self.timeouts())).await {
-                Ok(Ok(client)) => return Ok(client),
+            let error = match step().await {
+                Ok(result) => return Ok(result),
+                Err(error) if error.is_store_full() => {
+                    return Err(Failure::Cluster(NodeError::NoSpace.to_string()));
+                }
                 // If this attempt used up the time, report the earlier error, which says more.
-                Ok(Err(_)) if Instant::now() >= deadline && last_error.is_some() => {}
-                Ok(Err(error)) => last_error = Some(error.to_string()),
-                Err(_) => {}
-            }
-
-            // Give up if there is no time for another attempt.
+                Err(error) if Instant::now() >= deadline => last_error.unwrap_or(error),
+                Err(error) => error,
+            };
             if Instant::now() + RETRY_DELAY >= deadline {
-                return Err(Failure::Cluster(last_error.unwrap_or_else(|| self.timeout_message())));
+                return Err(Failure::Cluster(error.to_string()));
             }
-            tokio::time::sleep(RETRY_DELAY).await;
+            last_error = Some(error);
+            sleep(RETRY_DELAY).await;
         }
     }
+}
 
-    fn timeout_message(&self) -> String {
-        let addresses: Vec<_> =
-            self.cluster.nodes().iter().map(|(address, _)| address.as_str()).collect();
-        format!("no server responded in time: {}", addresses.join(", "))
+fn write_failure(error: KvError, is_full: bool) -> Failure {
+    let full = NodeError::NoSpace;
+    match error {
+        KvError::NoQuorum { .. } if is_full => Failure::Cluster(full.to_string()),
+        KvError::Unknown { .. } if is_full => Failure::Cluster(format!("{error}. Also, {full}")),
+        error => error.into(),
     }
 }

@@ -6,12 +6,15 @@ use std::fs;
 use std::io::ErrorKind;
 use std::net::TcpStream;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// File in which `kvserver dev` stores the addresses of its servers, one per line. So does a server
 /// that manages its own certificates.
 const DEV_SERVERS_FILE: &str = "kv-data/servers";
 /// The default addresses of `kvserver dev`.
 const DEFAULT_ADDRESSES: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
+/// This machine refuses a connection at once. Anything slower is left to the request.
+const REFUSAL_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// Returns the server addresses from the command line, from KV_SERVERS, or from the development
 /// cluster running in this directory or one of its parents.
@@ -26,7 +29,9 @@ pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Fail
 
     // Fail immediately if no cluster is running.
     let is_refused = |address: &String| {
-        TcpStream::connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+        let Ok(address) = address.parse() else { return false };
+        TcpStream::connect_timeout(&address, REFUSAL_TIMEOUT)
+            .is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
     };
     if addresses.iter().all(is_refused) {
         let start_command =

@@ -45,11 +45,14 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Failure> {
     // Query again while a server responds but is unavailable, because a newly started server or
     // newly elected leader needs a moment to settle.
+    let start = std::time::Instant::now();
     let mut survey = query_servers(requester).await?;
+    let time_needed = 2 * (start.elapsed() + RETRY_DELAY);
     for _ in 1..MAX_ATTEMPTS {
         let is_settling =
             survey.reports.iter().any(|report| report.status.is_some() && report.error.is_some());
-        if survey.leader.is_none() || !is_settling {
+        let is_late = requester.cluster.time_left().is_some_and(|left| left < time_needed);
+        if survey.leader.is_none() || !is_settling || is_late {
             break;
         }
         tokio::time::sleep(RETRY_DELAY).await;
@@ -195,11 +198,11 @@ fn problem_messages(report: &ServerReport) -> Vec<String> {
     messages
 }
 
-/// Adds failed health checks to an error message, for example a missing quorum or a full disk.
-pub(crate) async fn explain(requester: &Requester, reason: String) -> String {
+/// Returns the failed health checks that may explain an error, such as a missing quorum.
+pub(crate) async fn explain(requester: &Requester) -> BTreeSet<String> {
+    let deadline = requester.deadline_after(HEALTH_CHECK_TIMEOUT);
     let nodes = requester.cluster.nodes().iter();
-    let requests =
-        nodes.map(|(_, node)| tokio::time::timeout(HEALTH_CHECK_TIMEOUT, node.checks(context())));
+    let requests = nodes.map(|(_, node)| tokio::time::timeout_at(deadline, node.checks(context())));
 
     // Several servers may report the same problem.
     let mut problems = BTreeSet::new();
@@ -213,10 +216,7 @@ pub(crate) async fn explain(requester: &Requester, reason: String) -> String {
             }
         }
     }
-
-    let mut lines = vec![reason];
-    lines.extend(problems);
-    lines.join("\n")
+    problems
 }
 
 /// The result of querying every server once.

@@ -35,7 +35,8 @@ impl KeySelection {
 pub(crate) async fn txn(requester: &Requester, text: String) -> Result<(), Failure> {
     let text = if text == "-" {
         // JSON can escape each byte as six characters.
-        let input = crate::input::read_input("-".as_ref(), 6 * MAX_REQUEST_BYTES)?;
+        let input = requester
+            .wait_for_input(|| crate::input::read_input("-".as_ref(), 6 * MAX_REQUEST_BYTES))?;
         labrpc::schema::text::decode(&input)
             .map_err(|error| Failure::Usage(format!("cannot read standard input: {error}")))?
     } else {

@@ -203,7 +203,7 @@ async fn set_password(requester: &Requester, user: String) -> Result<(), Failure
                       user and add it again";
         return Err(Failure::Usage(reason.to_owned()));
     }
-    let password = new_password(&user)?;
+    let password = requester.wait_for_input(|| new_password(&user))?;
     send(requester, AuthRequest::SetPassword(user, password)).await
 }
 
@@ -225,7 +225,8 @@ async fn add_user(
         }
     }
 
-    let password = if no_password { None } else { Some(new_password(&user)?) };
+    let password =
+        if no_password { None } else { Some(requester.wait_for_input(|| new_password(&user))?) };
     send(requester, AuthRequest::AddUser(user.clone(), password)).await?;
     for role in roles {
         let grant = AuthChange::GrantRole { user: user.clone(), role };

@@ -7,8 +7,11 @@ use kv_testing::{Cluster, block_on, wait_for};
 use kvclient::Patience;
 use labrpc::context;
 use raftlab_types::Server;
+use std::io::Write;
 use std::net::TcpListener;
-use std::time::Duration;
+use std::process::Stdio;
+use std::thread;
+use std::time::{Duration, Instant};
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 
@@ -55,7 +58,7 @@ fn errors_contain_the_reason_from_an_earlier_attempt() {
     for command in [&["get", "k"][..], &["put", "k", "v"]] {
         let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = socket.local_addr().expect("the socket is bound").to_string();
-        std::thread::spawn(move || {
+        thread::spawn(move || {
             drop(socket.accept());
             // The remaining connections stay open but never get a response.
             socket.incoming().collect::<Vec<_>>()
@@ -66,5 +69,41 @@ fn errors_contain_the_reason_from_an_earlier_attempt() {
             code == 3 && stderr.contains(&address) && !stderr.contains("timed out"),
             "{stderr}"
         );
+    }
+}
+
+#[test]
+fn one_deadline_covers_the_login_and_all_requests() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = socket.local_addr().expect("the socket is bound");
+    let check = |command: &str| {
+        let line = format!("--servers {address} --user ann:pw --timeout 5s {command}");
+        let start = Instant::now();
+        let (code, _, stderr) = run(folder.path(), &line.split(' ').collect::<Vec<_>>(), "");
+        assert!(code == 3 && !stderr.contains("unknown"), "{command}: {stderr}");
+        // A second timeout would make it 10 s. The rest is for a busy machine.
+        assert!(start.elapsed() < Duration::from_millis(9_500), "{command}: {:?}", start.elapsed());
+    };
+    thread::scope(|scope| {
+        for command in ["get k", "put k v", "--trace . put k v", "txn {}", "status", "watch k"] {
+            scope.spawn(move || check(command));
+        }
+    });
+}
+
+#[test]
+fn waiting_for_input_does_not_count_towards_the_timeout() {
+    let cluster = Cluster::start(1);
+    let servers = format!("--servers={}", cluster.address(1));
+    let processes = [&["put", "k", "-"][..], &["txn", "-"]].map(|command| {
+        let mut kv = cluster.kv_command(&[command, &[&servers, "--timeout=5s"]].concat());
+        kv.stdin(Stdio::piped()).spawn().expect("kv starts")
+    });
+    thread::sleep(Duration::from_secs(6));
+    for mut kv in processes {
+        kv.stdin.take().expect("the stream is piped").write_all(b"{}").expect("kv reads its input");
+        let output = kv.wait_with_output().expect("kv exits");
+        assert!(output.status.success(), "{output:?}");
     }
 }
