@@ -215,7 +215,9 @@ pub(crate) async fn request_stop_permit(
                 let mut addresses =
                     addresses.map_err(|error| Failure::Cluster(error.to_string()))?;
                 let address = Vec::from_iter(addresses.remove(&status.server));
-                let leader = StoreClient::new(address, requester.options.clone());
+                let mut options = requester.options.clone();
+                options.timeout = requester.deadline_after(requester.timeout) - Instant::now();
+                let leader = StoreClient::new(address, options);
                 match leader.ask_if_supported(&may_stop).await? {
                     Some(reason) => reason,
                     None => reason_not_to_stop(&status, server)?,
