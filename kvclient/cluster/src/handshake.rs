@@ -18,6 +18,7 @@ use raftlab_types::Server;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -32,6 +33,8 @@ const MAX_REPLY_BYTES: u16 = 4 * MAX_HELLO_BYTES;
 /// The first bytes of a TLS server's response to a plaintext client. Interpreted as a length, they
 /// are larger than any response with a realistic cluster name.
 const TLS_ALERT_PREFIX: [u8; 2] = [0x15, 0x03];
+/// How long a new connection may stay silent before another one is tried too.
+const RECONNECT_DELAY: Duration = Duration::from_secs(2);
 
 /// The sender's name on a connection that does not belong to a client with an assigned ID.
 pub(crate) const ANONYMOUS_CLIENT: Node = Node::Client(0);
@@ -166,8 +169,11 @@ impl Connector for Handshake {
         address: String,
     ) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            let socket = open_socket(&address).await?;
-            self.perform(socket).await
+            let attempt = async || {
+                let (socket, _) = system::connect(&address).await?;
+                self.perform(socket).await
+            };
+            repeat_while_silent(attempt).await
         })
     }
 
@@ -176,23 +182,28 @@ impl Connector for Handshake {
     }
 }
 
-/// Connects to `address`. TCP doubles its pauses, and would notice the end of a long outage late, so
-/// this also starts afresh at intervals. The first attempt continues, because it may just be slow.
-async fn open_socket(address: &str) -> io::Result<Box<dyn Stream>> {
+/// Makes an attempt to connect, and starts afresh at intervals while it has no result. A proxy may
+/// have lost the connection, and TCP would notice the end of a long outage late. The first attempt
+/// continues, because it may just be slow.
+pub(crate) async fn repeat_while_silent<T, E>(
+    attempt: impl AsyncFn() -> Result<T, E>,
+) -> Result<T, E> {
     let later_attempts = async {
-        sleep(RESPONSE_TIMEOUT).await;
+        sleep(RECONNECT_DELAY).await;
         loop {
-            if let Ok(result) = timeout(RESPONSE_TIMEOUT, system::connect(address)).await {
-                return result;
+            match timeout(RESPONSE_TIMEOUT, Box::pin(attempt())).await {
+                Ok(Ok(connection)) => return Ok(connection),
+                // The server may have refused only because it is busy with the first attempt.
+                Ok(Err(_)) => sleep(RECONNECT_DELAY).await,
+                Err(_) => {}
             }
         }
     };
-    let (socket, _) = portable_tokio::select! {
+    portable_tokio::select! {
         biased;
-        result = system::connect(address) => result?,
-        result = later_attempts => result?,
-    };
-    Ok(socket)
+        result = attempt() => result,
+        result = later_attempts => result,
+    }
 }
 
 /// A server's response to a hello.

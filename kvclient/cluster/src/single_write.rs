@@ -115,14 +115,17 @@ impl Cluster {
             ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
         let extension = [&encode(&extension), suffix].concat();
 
-        let connect = async {
+        let connect = async || {
             let (socket, _) = system::connect(address).await?;
             handshake::call(socket, &hello, &extension, options.tls.as_ref()).await
         };
-        let (stream, reply) =
-            connect.await.map_err(|error| AttemptError::from_connecting(&error))?;
-        reply.answer.map_err(AttemptError::from_handshake)?;
-        Ok((stream, reply.extension.strip_prefix(MAGIC).map(<[u8]>::to_vec)))
+        handshake::repeat_while_silent(async || {
+            let (stream, reply) =
+                connect().await.map_err(|error| AttemptError::from_connecting(&error))?;
+            reply.answer.map_err(AttemptError::from_handshake)?;
+            Ok((stream, reply.extension.strip_prefix(MAGIC).map(<[u8]>::to_vec)))
+        })
+        .await
     }
 }
 

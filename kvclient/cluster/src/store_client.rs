@@ -56,7 +56,7 @@ impl From<RequestError<'_>> for Failure {
         match error {
             RequestError::Refused(
                 error @ (NodeError::Invalid(_) | NodeError::TooLarge(_) | NodeError::Auth(_)),
-            ) => Failure::Usage(error.to_string()),
+            ) if error.is_permanent() => Failure::Usage(error.to_string()),
             RequestError::Refused(error) => Failure::Cluster(error.to_string()),
             RequestError::Failed(failures) => Failure::Cluster(failures.message()),
         }
@@ -236,7 +236,9 @@ impl StoreClient {
         };
         match self.cluster.try_each(self.deadline(), NEXT_RESPONSE_TIMEOUT, attempt).await {
             Ok(verdict) => verdict,
-            Err(error @ RequestError::Refused(NodeError::Auth(_))) => Err(error.into()),
+            Err(RequestError::Refused(error @ NodeError::Auth(_))) => {
+                Err(Failure::Usage(error.to_string()))
+            }
             Err(_) => Ok(()),
         }
     }

@@ -287,18 +287,12 @@ impl Command {
                 ClusterCommand::MayStop { wait, .. } => *wait,
                 _ => false,
             },
-            _ => self.keeps_lease(),
-        }
-    }
-
-    fn keeps_lease(&self) -> bool {
-        matches!(
-            self,
             Command::Lock { .. }
-                | Command::Elect { value: Some(_), .. }
-                | Command::Lease(LeaseCommand::KeepAlive { .. })
-                | Command::Service(ServiceCommand::Run { .. })
-        )
+            | Command::Elect { value: Some(_), .. }
+            | Command::Lease(LeaseCommand::KeepAlive { .. })
+            | Command::Service(ServiceCommand::Run { .. }) => true,
+            _ => false,
+        }
     }
 }
 
@@ -358,8 +352,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         requester.set_time_left(None);
     }
 
-    // The status explains itself, and the loss of a lease must be reported before it expires.
-    let needs_explanation = !matches!(command, Command::Status { .. }) && !command.keeps_lease();
+    // The status explains itself.
+    let needs_explanation = !matches!(command, Command::Status { .. });
     let work = Box::pin(run_command(&requester, command, consistency, timeout));
     if needs_explanation { explain_failure(&requester, work).await } else { work.await }
 }
@@ -370,11 +364,15 @@ async fn explain_failure(
     work: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
     let diagnosis = async {
+        // An old server closes a connection on which it is sent a call that it lacks.
+        let requester = &requester.with_new_connections();
         // The protocol for plain writes cannot report that a login is required.
         let login = tokio::time::timeout(LOGIN_CHECK_TIMEOUT, requester.check_login());
         tokio::join!(login, status::explain(requester))
     };
-    let has_failed = |result: &Result<_, _>| matches!(result, Err(Failure::Cluster(_)));
+    let has_failed = |result: &Result<_, _>| {
+        matches!(result, Err(Failure::Cluster(_))) && !requester.holds_lease.get()
+    };
     let (result, findings) = requester.diagnose(work, has_failed, diagnosis).await;
     let (Err(failure), Some((login, problems))) = (&result, findings) else { return result };
     if let Ok(Err(refusal)) = login {

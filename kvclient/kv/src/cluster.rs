@@ -8,7 +8,7 @@ use kv_cluster::protocol::{Member, NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, StoreClient, describe_rpc_error};
 use labrpc::context;
 use raftlab_types::{Role, Server};
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::io::{ErrorKind, IsTerminal};
 use std::time::Duration;
 use tarpc::ServerError;
@@ -23,8 +23,23 @@ const MAX_LAG: u64 = 1_000;
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) async fn transfer(requester: &Requester, to: Option<Server>) -> Result<(), Failure> {
-    let leader = requester.ask(async |node| node.transfer(context(), to).await).await?;
+    let leader = match to {
+        Some(_) => requester.ask(async |node| node.transfer(context(), to).await).await?,
+        None => replace_leader(requester).await?,
+    };
     print(&format!("{leader} is now the leader\n"))
+}
+
+/// Lets the leader choose its successor, and returns that server.
+pub(crate) async fn replace_leader(requester: &Requester) -> Result<Server, Failure> {
+    let first_leader = OnceCell::new();
+    let attempt = async |node: &NodeClient| match node.status(context()).await?.leader {
+        None => Ok(Err(NodeError::NoLeader)),
+        // A repeated request would depose the successor too.
+        Some(leader) if leader != *first_leader.get_or_init(|| leader) => Ok(Ok(leader)),
+        Some(_) => node.transfer(context(), None).await,
+    };
+    requester.ask(attempt).await
 }
 
 pub(crate) async fn join(
@@ -110,6 +125,8 @@ async fn change_membership(
     let in_doubt = Cell::new(0);
     loop {
         let progress = requester.ask(async |node| {
+            // Connect first, so that a silent server does not put the outcome in doubt.
+            node.status(context()).await?;
             in_doubt.set(in_doubt.get() + 1);
             let response = request(node).await;
             match &response {

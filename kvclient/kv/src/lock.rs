@@ -18,6 +18,7 @@ pub(crate) async fn lock(
     // Unlike a candidate in an election, the holder of a lock publishes no value.
     let value = "";
     with_lock(requester, request, ("the lock", value), stop.requested(), async |position, lease| {
+        requester.holds_lease.set(true);
         if command.is_empty() {
             print(&format!("{}\n", String::from_utf8_lossy(&position.key)))?;
         }
@@ -40,6 +41,7 @@ pub(crate) async fn elect(
         ("the leadership of", value),
         stop.requested(),
         async |position, _| {
+            requester.holds_lease.set(true);
             print(&format!("elected at revision {}\n", position.created))?;
             stop.requested().await;
             Ok(())

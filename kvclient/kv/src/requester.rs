@@ -6,6 +6,7 @@ use kv_cluster::{ClusterError, NodeClient, Options, StoreClient, resolve_server_
 use kvclient::{KvClient, KvError, Patience};
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome, Server};
+use std::cell::Cell;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,6 +17,8 @@ pub(crate) struct Requester {
     pub(crate) store: StoreClient,
     /// The directory for the trace, if one is written.
     pub(crate) trace: Option<PathBuf>,
+    /// Whether a failure must be reported at once, because a lease is then about to expire.
+    pub(crate) holds_lease: Cell<bool>,
 }
 
 impl Deref for Requester {
@@ -37,7 +40,15 @@ impl Requester {
             notify: |message| eprintln!("{message}"),
             ..StoreClient::new(servers, options)
         };
-        Requester { store, trace: None }
+        Requester { store, trace: None, holds_lease: Cell::new(false) }
+    }
+
+    /// Returns a requester with the same servers, login and deadline.
+    pub(crate) fn with_new_connections(&self) -> Requester {
+        let addresses = self.cluster.nodes().iter().map(|(address, _)| address.clone());
+        let other = Requester::new(addresses.collect(), self.options.clone());
+        other.set_time_left(self.cluster.time_left());
+        other
     }
 
     /// Returns whether a majority of the servers is available. If not, a stale read may miss

@@ -5,7 +5,9 @@
 //! have.
 
 use crate::Failure;
-use crate::cluster::{POLL_INTERVAL, StopPermit, leader_status, request_stop_permit};
+use crate::cluster::{
+    POLL_INTERVAL, StopPermit, leader_status, replace_leader, request_stop_permit,
+};
 use crate::requester::Requester;
 use crate::show::{escape_line, report};
 use anyhow::{anyhow, bail};
@@ -101,7 +103,7 @@ impl Restart<'_> {
         if before.leader == Some(server)
             && before.members.iter().filter(|member| member.votes).count() > 1
         {
-            requester.ask(async |node| node.transfer(context(), None).await).await?;
+            replace_leader(requester).await?;
         }
 
         execute(command).await.map_err(|error| Failure::Usage(error.to_string()))?;

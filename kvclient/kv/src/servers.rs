@@ -4,7 +4,7 @@ use crate::Failure;
 use std::env;
 use std::fs;
 use std::io::ErrorKind;
-use std::net::TcpStream;
+use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -29,9 +29,11 @@ pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Fail
 
     // Fail immediately if no cluster is running.
     let is_refused = |address: &String| {
-        let Ok(address) = address.parse() else { return false };
-        TcpStream::connect_timeout(&address, REFUSAL_TIMEOUT)
-            .is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+        let Ok(mut resolved) = address.to_socket_addrs() else { return false };
+        resolved.all(|address| {
+            TcpStream::connect_timeout(&address, REFUSAL_TIMEOUT)
+                .is_err_and(|error| error.kind() != ErrorKind::TimedOut)
+        })
     };
     if addresses.iter().all(is_refused) {
         let start_command =

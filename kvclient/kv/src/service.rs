@@ -258,6 +258,7 @@ pub(crate) async fn main(
                 let addresses = std::slice::from_ref(&address);
                 let previous = lease_of(requester, &name, &address).await;
                 let revision = register(requester, &name, addresses, lease.id).await?;
+                requester.holds_lease.set(true);
                 let code = tokio::select! {
                     code = leased_command::run(lease, &stop, &command, &[]) => code,
                     never = keep_registered(requester, &name, &address, lease.id, revision) => never,

@@ -228,6 +228,9 @@ async fn add_user(
     let password =
         if no_password { None } else { Some(requester.wait_for_input(|| new_password(&user))?) };
     send(requester, AuthRequest::AddUser(user.clone(), password)).await?;
+
+    // A deadline for all roles together could leave the user with only some of them.
+    requester.set_time_left(None);
     for role in roles {
         let grant = AuthChange::GrantRole { user: user.clone(), role };
         send(requester, AuthRequest::Change(grant)).await?;

@@ -23,6 +23,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, a_deadline_is_not_spent_on_a_silent_leader),
     case!(3, a_deadline_is_not_spent_on_a_silent_server_while_the_others_restart),
     case!(1, a_deadline_is_not_spent_on_a_dead_connection),
+    case!(1, a_deadline_is_not_spent_on_a_lost_handshake),
     case!(3, a_deadline_is_enough_for_a_distant_client_that_logs_in),
     case!(3, a_deadline_is_enough_for_slow_commits),
     case!(1, a_deadline_is_enough_for_a_server_that_stalls),
@@ -185,6 +186,19 @@ async fn a_deadline_is_not_spent_on_a_dead_connection(servers: &Servers) {
         set_cut(false);
     };
     join(heal, check(&client, &[Read, Watch], Outcome::Done)).await;
+}
+
+async fn a_deadline_is_not_spent_on_a_lost_handshake(servers: &Servers) {
+    start(servers, 300).await;
+    let set_cut = |cut| servers.world.sim.link(Node::Run, Server(1).into(), |link| link.cut = cut);
+    for request in [Read, SingleWrite] {
+        set_cut(true);
+        let heal = async {
+            sleep(Duration::from_secs(16)).await;
+            set_cut(false);
+        };
+        join(heal, check(&client(servers, 22_000), &[request], Outcome::Done)).await;
+    }
 }
 
 async fn a_deadline_is_enough_for_a_distant_client_that_logs_in(servers: &Servers) {
