@@ -103,7 +103,7 @@ impl Folder for RealFolder {
 
     fn open(&self, name: &str) -> io::Result<Box<dyn Blob>> {
         let file = OpenOptions::new().read(true).write(self.writable).open(self.path(name))?;
-        Ok(Box::new(SyncedOnce { file: Box::new(file), is_synced: Cell::new(false) }))
+        Ok(Box::new(SyncedOnce::new(Box::new(file))))
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn Blob>> {
@@ -205,9 +205,15 @@ impl Blob for File {
 ///
 /// Rejected: removing the second sync from the writer, because lab 5 draws its crash points from
 /// the writer's steps, and every seed would give another run.
-struct SyncedOnce {
+pub(crate) struct SyncedOnce {
     file: Box<dyn Blob>,
     is_synced: Cell<bool>,
+}
+
+impl SyncedOnce {
+    pub(crate) fn new(file: Box<dyn Blob>) -> SyncedOnce {
+        SyncedOnce { file, is_synced: Cell::new(false) }
+    }
 }
 
 impl Blob for SyncedOnce {
@@ -281,19 +287,4 @@ pub fn replace(
     file.sync()?;
     folder.rename(&new, name)?;
     folder.sync()
-}
-
-#[test]
-fn a_sync_is_skipped_only_if_it_repeats_the_last_one() -> io::Result<()> {
-    let disk = crate::memory::MemoryDisk::new(0);
-    let file = SyncedOnce { file: disk.create("a")?, is_synced: Cell::new(false) };
-    for _ in 0..2 {
-        for expected_syncs in [1, 0] {
-            let before = disk.state().changes;
-            file.sync()?;
-            assert_eq!(disk.state().changes - before, expected_syncs);
-        }
-        file.write_at(0, b"x")?;
-    }
-    Ok(())
 }

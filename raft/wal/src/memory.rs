@@ -383,3 +383,18 @@ impl Blob for MemoryFile {
         if failed { Err(io::Error::other("input/output error")) } else { Ok(()) }
     }
 }
+
+#[test]
+fn a_sync_is_skipped_only_if_it_repeats_the_last_one() -> io::Result<()> {
+    let disk = MemoryDisk::new(0);
+    let file = crate::files::SyncedOnce::new(disk.create("a")?);
+    for _ in 0..2 {
+        for expected_syncs in [1, 0] {
+            let before = disk.state().changes;
+            file.sync()?;
+            assert_eq!(disk.state().changes - before, expected_syncs);
+        }
+        file.write_at(0, b"x")?;
+    }
+    Ok(())
+}

@@ -256,6 +256,8 @@ async fn send_responses(
 struct Progress {
     /// The number of unanswered requests.
     requests: usize,
+    /// The ID of the last watch that has made them wait. It is checked first.
+    blocker: i64,
     idle_groups: Vec<Rc<GroupState>>,
 }
 
@@ -284,10 +286,15 @@ impl Progress {
         }
 
         // A request waits for all watches. If many have piled up, they share their answers.
-        let mut groups = watches.values().map(|watch| &*watch.group.state);
-        if self.requests > 0 && groups.all(|group| group.has_ended() || is_current(group)) {
-            ids.extend(std::iter::repeat_n(NO_WATCH, self.requests.min(MAX_QUEUED_RESPONSES)));
-            self.requests = 0;
+        if self.requests > 0 {
+            let mut watches = watches.range(self.blocker..).chain(watches.range(..self.blocker));
+            let is_blocking = |group: &GroupState| !group.has_ended() && !is_current(group);
+            if let Some((id, _)) = watches.find(|(_, watch)| is_blocking(&watch.group.state)) {
+                self.blocker = *id;
+            } else {
+                ids.extend(std::iter::repeat_n(NO_WATCH, self.requests.min(MAX_QUEUED_RESPONSES)));
+                self.requests = 0;
+            }
         }
 
         let head = WatchResponse { header: ctx.header(revision), ..WatchResponse::default() };

@@ -69,7 +69,8 @@ impl BackgroundFile {
     /// stalled: its server must stay reachable to report that, and to hand over.
     pub(crate) async fn wait(&self) {
         let mut status = self.status.subscribe();
-        loop {
+        // The write in progress may have an older text, but the one after it cannot.
+        for _ in 0..2 {
             let Status::Pending { since } = *status.borrow() else { return };
             if timeout_at(since + STALL_TIMEOUT, status.changed()).await.is_err() {
                 return;

@@ -199,8 +199,15 @@ impl<'a, 'b> WatchStream<'a, 'b> {
                 *state = State::Closed;
             } else if response.created {
                 *state = State::Open;
-            } else {
+            } else if *state == State::Open {
                 watcher.receive(reached, events.clone())?;
+            } else {
+                return Err(Violation {
+                    message: format!("Watch {id} got a response while it was not open."),
+                    expected: "It should get none before its creation or after its cancellation.",
+                    witnesses: vec![self.cluster.note(format!("watch {id}: revision {reached}"))],
+                    loses_data: false,
+                });
             }
         }
         Ok(())
