@@ -3,7 +3,7 @@
 
 use crate::api::{Api, CLUSTER_KEY, Object, StepError};
 use crate::certificates::provide_token;
-use crate::objects::{Objects, is_unused};
+use crate::objects::{JOIN_VARIABLE, Objects, claim_phase, is_unused};
 use crate::observation::{BACKUP_COMMANDS, Observation, RECORD_KEY, SUBDOMAIN_KEY};
 use crate::plan::{Record, StartMode, Step, Template, WaitReason};
 use crate::refusal::Reason;
@@ -46,13 +46,17 @@ pub(crate) async fn execute_step(
                 .await
         }
         Step::DeletePod(server) => {
-            observation.servers.request_stop_permit(*server).await?;
+            if observation.observed.pods.get(server).is_some_and(|pod| pod.running) {
+                observation.servers.request_stop_permit(*server).await?;
+            }
             delete(api, observation.pods.get(server)).await
         }
         Step::Interrupt(server) => delete(api, observation.pods.get(server)).await,
+        Step::DeleteVolume(server) => delete(api, observation.volumes.get(server)).await,
         // A claim that has lost its storage counts as terminating, but nobody else deletes it.
-        Step::DeleteVolume(server) | Step::Wait(WaitReason::Volume(server)) => {
-            delete(api, observation.volumes.get(server)).await
+        Step::Wait(WaitReason::Volume(server)) => {
+            let claim = observation.volumes.get(server);
+            delete(api, claim.filter(|claim| claim_phase(claim) == Some("Lost"))).await
         }
         Step::Transfer { to, .. } => Ok(observation.servers.transfer(*to).await?),
         Step::Join(server, replaces) => {
@@ -71,7 +75,9 @@ pub(crate) async fn execute_step(
         Step::Recover(server) => {
             let last_id =
                 observation.observed.record.as_ref().map_or(*server, |record| record.last_id);
-            let template = template_for(objects, observation, *server);
+            // Only the image must suit the data. The spec can correct the rest.
+            let image = template_for(objects, observation, *server).image;
+            let template = Template { image, ..objects.template() };
             api.create(&objects.recovery_pod(*server, last_id, &template)).await
         }
         Step::Wait(_) | Step::Stop(_) | Step::Done => Ok(()),
@@ -188,7 +194,18 @@ async fn write_record(
     map.labels_mut().insert(CLUSTER_KEY.to_owned(), objects.name());
     let entries =
         [(RECORD_KEY.to_owned(), text), (SUBDOMAIN_KEY.to_owned(), objects.subdomain.clone())];
-    map.data.get_or_insert_default().extend(entries);
+    let data = map.data.get_or_insert_default();
+    data.extend(entries);
+
+    // Tell the only founder about the servers that were added after its pod was created.
+    let added = record.volumes.keys().filter(|server| **server > record.founders);
+    let addresses: Vec<_> = added.map(|server| objects.address(*server)).collect();
+    if record.founders == Server(1) && !addresses.is_empty() {
+        data.insert(JOIN_VARIABLE.to_owned(), addresses.join(","));
+    } else {
+        data.remove(JOIN_VARIABLE);
+    }
+
     // If another operator creates the record first, that record is kept and is read in the next
     // round.
     if observation.record.is_some() {

@@ -8,7 +8,10 @@ use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
+use std::time::Duration;
 
+/// The default deadline of a request. An admission webhook may take 30 s.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 /// The status code for an object that does not exist.
 pub(crate) const NOT_FOUND: u16 = 404;
 /// The status code for a name that is taken, or an object that has changed since it was read.
@@ -41,6 +44,8 @@ pub struct Api {
     client: Client,
     /// The namespace that the operator manages.
     pub namespace: String,
+    /// How long a request may take, from connecting to the end of its response.
+    pub timeout: Duration,
 }
 
 /// An object that the operator reads or writes.
@@ -94,18 +99,24 @@ fn to_step_error<K: Object>(verb: &str, name: &str, error: kube::Error) -> StepE
 impl Api {
     /// Creates a client for `namespace`.
     pub fn new(client: Client, namespace: String) -> Api {
-        Api { client, namespace }
+        Api { client, namespace, timeout: REQUEST_TIMEOUT }
     }
 
-    fn typed_api<K: Object>(&self) -> kube::Api<K> {
-        kube::Api::namespaced(self.client.clone(), &self.namespace)
+    /// Makes a request. The client alone would wait forever for a response that is lost.
+    async fn call<K: Object, T>(
+        &self,
+        request: impl AsyncFnOnce(kube::Api<K>) -> kube::Result<T>,
+    ) -> kube::Result<T> {
+        let api = kube::Api::namespaced(self.client.clone(), &self.namespace);
+        tokio::time::timeout(self.timeout, request(api)).await.unwrap_or_else(|_| {
+            let cause = format!("the API server did not respond within {:?}", self.timeout);
+            Err(kube::Error::Service(cause.into()))
+        })
     }
 
     pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<Option<K>, StepError> {
-        self.typed_api()
-            .get_opt(name)
-            .await
-            .map_err(|error| to_step_error::<K>("read", name, error))
+        let result = self.call::<K, _>(async |api| api.get_opt(name).await).await;
+        result.map_err(|error| to_step_error::<K>("read", name, error))
     }
 
     pub(crate) async fn list<K: Object>(&self, selector: &str) -> Result<Vec<K>, StepError> {
@@ -118,14 +129,16 @@ impl Api {
     }
 
     async fn list_with<K: Object>(&self, params: &ListParams) -> Result<Vec<K>, StepError> {
-        let result = self.typed_api::<K>().list(params).await;
+        let result = self.call::<K, _>(async |api| api.list(params).await).await;
         result.map(|list| list.items).map_err(|error| to_step_error::<K>("list", "objects", error))
     }
 
     /// Creates an object, unless its cluster already has one with that name.
     pub(crate) async fn create<K: Object>(&self, object: &K) -> Result<(), StepError> {
         let name = object.name_any();
-        let Err(error) = self.typed_api().create(&PostParams::default(), object).await else {
+        let params = PostParams::default();
+        let Err(error) = self.call::<K, _>(async |api| api.create(&params, object).await).await
+        else {
             return Ok(());
         };
 
@@ -141,7 +154,7 @@ impl Api {
     /// Asks Kubernetes whether it would accept an object, apart from its name.
     pub(crate) async fn dry_run<K: Object>(&self, object: &K) -> Result<(), StepError> {
         let params = PostParams { dry_run: true, ..PostParams::default() };
-        match self.typed_api().create(&params, object).await {
+        match self.call::<K, _>(async |api| api.create(&params, object).await).await {
             Err(error) if !has_status(&error, CONFLICT) => {
                 Err(to_step_error::<K>("recreate", &object.name_any(), error))
             }
@@ -151,7 +164,11 @@ impl Api {
 
     /// Replaces an object, unless it has been changed since it was read.
     pub(crate) async fn replace<K: Object>(&self, object: &K) -> Result<K, StepError> {
-        match self.typed_api().replace(&object.name_any(), &PostParams::default(), object).await {
+        let params = PostParams::default();
+        let result = self
+            .call::<K, _>(async |api| api.replace(&object.name_any(), &params, object).await)
+            .await;
+        match result {
             Err(error) if has_status(&error, CONFLICT) => {
                 Err(StepError::Transient("the object was modified concurrently".to_owned()))
             }
@@ -166,8 +183,11 @@ impl Api {
         let patch = Patch::Merge(
             serde_json::json!({ "metadata": { "uid": object.uid(), "ownerReferences": null } }),
         );
-        let result =
-            self.typed_api::<K>().patch(&object.name_any(), &PatchParams::default(), &patch).await;
+        let result = self
+            .call::<K, _>(async |api| {
+                api.patch(&object.name_any(), &PatchParams::default(), &patch).await
+            })
+            .await;
         result.map(drop).map_err(|error| to_step_error::<K>("update", &object.name_any(), error))
     }
 
@@ -180,7 +200,7 @@ impl Api {
             Preconditions { uid: object.uid(), resource_version: object.resource_version() };
         let params =
             DeleteParams { preconditions: Some(preconditions), ..DeleteParams::background() };
-        match self.typed_api::<K>().delete(&object.name_any(), &params).await {
+        match self.call::<K, _>(async |api| api.delete(&object.name_any(), &params).await).await {
             // The object is gone or has changed, which the next round will detect.
             Err(error) if !has_status(&error, NOT_FOUND) && !has_status(&error, CONFLICT) => {
                 Err(to_step_error::<K>("delete", &object.name_any(), error))
@@ -195,7 +215,10 @@ impl Api {
         status: &impl Serialize,
     ) -> Result<(), StepError> {
         let patch = Patch::Merge(serde_json::json!({ "status": status }));
-        self.typed_api::<K>().patch_status(name, &PatchParams::default(), &patch).await?;
+        self.call::<K, _>(async |api| {
+            api.patch_status(name, &PatchParams::default(), &patch).await
+        })
+        .await?;
         Ok(())
     }
 }

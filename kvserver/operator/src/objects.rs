@@ -31,6 +31,9 @@ const USER_ID: i64 = 65_532;
 /// The directory where a pod's certificates are mounted.
 const CERTIFICATES_DIR: &str = "/certificates";
 
+/// The variable with the addresses that a server without data asks for its cluster.
+pub(crate) const JOIN_VARIABLE: &str = "KVSERVER_CLUSTER_JOIN";
+
 /// The annotation that holds a pod's template.
 const TEMPLATE_KEY: &str = "raftlab.io/template";
 
@@ -228,7 +231,12 @@ impl<'a> Objects<'a> {
                 storage.class.is_some() && has_other_class
             }
         };
-        storage_changed && claim_phase(claim) == Some("Pending")
+        // A claim that was restored from a backup names its data before it is bound.
+        let names_data = claim
+            .spec
+            .as_ref()
+            .is_some_and(|spec| spec.volume_name.is_some() || spec.data_source.is_some());
+        storage_changed && !names_data && claim_phase(claim) == Some("Pending")
     }
 
     fn claim(&self, name: String, server: Option<Server>) -> PersistentVolumeClaim {

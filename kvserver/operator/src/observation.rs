@@ -4,7 +4,7 @@ use crate::api::{Api, StepError, check_owner};
 use crate::certificates::{self, Certificates};
 use crate::objects::{Objects, PORT, ROLE_KEY, SERVER_KEY, claim_phase, is_unused, template_of};
 use crate::plan::{Failure, ObservedState, Record, Task, Volume};
-use crate::refusal::{StepRefusal, failure};
+use crate::refusal::{StepRefusal, failure, phase};
 use crate::servers::Servers;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::{Resource, ResourceExt};
@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Observation {
     /// The name of the cluster.
     pub(crate) name: String,
+    pub(crate) namespace: String,
     pub(crate) observed: ObservedState,
     pub(crate) record: Option<ConfigMap>,
     pub(crate) volumes: BTreeMap<Server, PersistentVolumeClaim>,
@@ -88,7 +89,8 @@ impl TaskPods {
         let mut finished = Vec::new();
         for pod in pods {
             let is_task = pod.labels().get(ROLE_KEY).is_some_and(|role| role == "task");
-            if is_task && !current_names.contains(&pod.name_any()) {
+            if is_task && (!current_names.contains(&pod.name_any()) || is_stale_task(pod, objects))
+            {
                 finished.push(pod.clone());
             }
         }
@@ -122,8 +124,13 @@ impl Observation {
         let running = pods.iter().filter(|(_, pod)| is_running(pod));
         let addresses =
             running.filter_map(|(server, pod)| Some((*server, address(pod)?))).collect();
-        let servers =
-            Servers::query(&objects.cluster_name(), addresses, certificates.tls.clone()).await;
+        let servers = Servers::query(
+            &objects.cluster_name(),
+            addresses,
+            certificates.tls.clone(),
+            record.as_ref(),
+        )
+        .await;
         *cached_certificates = Some(certificates);
 
         // Reduce all that to what the plan needs.
@@ -140,6 +147,7 @@ impl Observation {
                 .collect(),
             pods: observed_pods,
             cluster: servers.cluster_state(),
+            erased: servers.erased.clone(),
             refused_pods: Default::default(),
             image_check: match &tasks.image_check {
                 Some(pod) if failure(pod) == Some(Failure::Image) => Task::Failed,
@@ -151,6 +159,7 @@ impl Observation {
         let name = objects.name();
         Ok(Observation {
             name,
+            namespace: api.namespace.clone(),
             observed,
             record: map,
             volumes,
@@ -180,24 +189,44 @@ impl Observation {
         // command, and is reported separately.
         let TaskPods { backups, image_check, recovery, .. } = &self.tasks;
         let backups = backups.iter().flatten().filter(|pod| phase(pod) == "Pending");
-        let mut pods = self.pods.values().chain(image_check).chain(backups).chain(recovery);
-        Ok(pods.find_map(StepRefusal::from_pod))
+        for pod in self.pods.values().chain(image_check).chain(backups).chain(recovery) {
+            let refusal = if failure(pod) == Some(Failure::Stuck) {
+                let events = api.events(&pod.uid().unwrap_or_default()).await?;
+                StepRefusal::from_pod_events(pod, &events)
+            } else {
+                StepRefusal::from_pod(pod)
+            };
+            if refusal.is_some() {
+                return Ok(refusal);
+            }
+        }
+        Ok(None)
     }
+}
+
+/// Whether a pod lacks its image, which the spec's new pull policy may provide.
+fn needs_new_pull_policy(pod: &Pod, objects: &Objects<'_>) -> bool {
+    let policy =
+        pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image_pull_policy.as_deref());
+    failure(pod) == Some(Failure::Image) && policy != Some(objects.pull_policy())
+}
+
+/// Whether a task's pod has not started, and the spec has changed since it was created.
+fn is_stale_task(pod: &Pod, objects: &Objects<'_>) -> bool {
+    let has_old_settings = template_of(pod).settings != objects.template().settings;
+    phase(pod) == "Pending" && (has_old_settings || needs_new_pull_policy(pod, objects))
 }
 
 /// Returns what the plan needs to know about a server's pod.
 fn observe_pod(pod: &Pod, is_server_ready: bool, objects: &Objects<'_>) -> crate::plan::Pod {
-    let policy =
-        pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image_pull_policy.as_deref());
-    // A different pull policy may provide the image.
-    let can_retry = failure(pod) == Some(Failure::Image) && policy != Some(objects.pull_policy());
     crate::plan::Pod {
         template: template_of(pod),
         failure: failure(pod),
         running: is_running(pod),
         ready: is_ready(pod) && is_server_ready,
         terminating: pod.metadata.deletion_timestamp.is_some(),
-        finished: can_retry || matches!(phase(pod), "Failed" | "Succeeded"),
+        finished: needs_new_pull_policy(pod, objects)
+            || matches!(phase(pod), "Failed" | "Succeeded"),
     }
 }
 
@@ -229,10 +258,6 @@ fn by_server<K: Resource>(objects: Vec<K>) -> BTreeMap<Server, K> {
         }
     }
     by_server
-}
-
-fn phase(pod: &Pod) -> &str {
-    pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or("Pending")
 }
 
 fn is_running(pod: &Pod) -> bool {

@@ -8,9 +8,15 @@ use k8s_openapi::Resource;
 use k8s_openapi::api::core::v1::{
     ContainerState, ContainerStateTerminated, Event, PersistentVolumeClaim, Pod,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::core::Status;
+
+/// The reason that Kubernetes gives for a container that was killed for its memory.
+const OUT_OF_MEMORY: &str = "OOMKilled";
+/// A pod that is still pending after this many seconds may be replaced if the spec has changed.
+const START_SECONDS: i64 = 20;
 
 /// A problem that only a user can solve.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -204,15 +210,41 @@ impl StepRefusal {
                     ),
                 ),
             },
+            // Only its events say whether it is just slow.
+            Failure::Stuck => return None,
+            Failure::Crash if cause == OUT_OF_MEMORY => (
+                Reason::Crashing,
+                format!(
+                    "{name} exits with image {image}: {cause}. Raise the memory in spec.resources"
+                ),
+            ),
             Failure::Crash => (
                 Reason::Crashing,
                 format!(
-                    "{name} exits with image {image}: {cause}. See `kubectl logs {name}`; if a \
-                     change to the spec caused this, undo it"
+                    "{name} exits with image {image}: {cause}. See `kubectl logs {name} \
+                     --all-containers --namespace {}`. If a change to the spec caused this, undo \
+                     it. If it says that it must be replaced, delete its volume claim, and the \
+                     operator replaces it",
+                    pod.namespace().unwrap_or_default()
                 ),
             ),
         };
         Some(StepRefusal { reason, message })
+    }
+
+    /// Explains why a scheduled pod has not started, if Kubernetes has warned about it.
+    pub(crate) fn from_pod_events(pod: &Pod, events: &[Event]) -> Option<StepRefusal> {
+        let warnings = events.iter().filter(|event| {
+            event.type_.as_deref() == Some("Warning")
+                && event.reason.as_deref() != Some("FailedScheduling")
+        });
+        let latest = warnings.max_by_key(|event| event.last_timestamp.clone())?;
+        Some(StepRefusal::general(format!(
+            "{} has not started: {}. If the spec causes this, correct it, and the operator replaces \
+             the pod",
+            pod.name_any(),
+            one_line(latest.message.as_deref()?)
+        )))
     }
 }
 
@@ -271,7 +303,7 @@ fn exit_reason(state: &ContainerState) -> Option<&str> {
     let termination = failed_exit(state)?;
     let reason = termination.reason.as_deref();
     // The output of a program that was killed does not say why.
-    if reason == Some("OOMKilled") {
+    if reason == Some(OUT_OF_MEMORY) {
         return reason;
     }
     termination.message.as_deref().or(reason)
@@ -293,9 +325,19 @@ pub(crate) fn failure(pod: &Pod) -> Option<Failure> {
         Some(Failure::Crash)
     } else if scheduling_problem(pod).is_some() {
         Some(Failure::Placement)
+    } else if phase(pod) == "Pending" && seconds_since(&pod.creation_timestamp()?) > START_SECONDS {
+        Some(Failure::Stuck)
     } else {
         None
     }
+}
+
+pub(crate) fn phase(pod: &Pod) -> &str {
+    pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or("Pending")
+}
+
+fn seconds_since(Time(time): &Time) -> i64 {
+    Timestamp::now().as_second() - time.as_second()
 }
 
 fn scheduling_problem(pod: &Pod) -> Option<&str> {
@@ -308,22 +350,42 @@ fn scheduling_problem(pod: &Pod) -> Option<&str> {
     text.split(" preemption:").next()
 }
 
-/// A pod that is still terminating this many seconds after its grace period is assumed to be on an
-/// unresponsive node.
+/// A pod that still exists this many seconds after its grace period needs an explanation.
 const TERMINATION_SLACK_SECONDS: i64 = 60;
+
+/// Returns what keeps a deleted pod from disappearing.
+fn termination_problem(pod: &Pod) -> Option<String> {
+    if seconds_since(pod.metadata.deletion_timestamp.as_ref()?) <= TERMINATION_SLACK_SECONDS {
+        return None;
+    }
+    // The kubelet sets the grace period to 0 once the containers have ended.
+    if pod.metadata.deletion_grace_period_seconds == Some(0) && !pod.finalizers().is_empty() {
+        return Some(format!(
+            "its pod still has the finalizers {}. Check the controllers that have added them",
+            pod.finalizers().join(", ")
+        ));
+    }
+
+    // The operator may not read nodes, so it knows only what Kubernetes has noted on the pod.
+    let node = pod.spec.as_ref()?.node_name.as_ref()?;
+    let mut problem = format!(
+        "its node has not confirmed that it has stopped. See `kubectl describe node {node}`"
+    );
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    if conditions.any(|condition| condition.reason.as_deref() == Some("DeletionByTaintManager")) {
+        problem += &format!(
+            ". The pod was evicted because of the node's taints. If the node is permanently lost, \
+             run: kubectl delete node {node}"
+        );
+    }
+    Some(problem)
+}
 
 /// Returns the reason Kubernetes gives for a pod failing to run or to terminate, falling back to
 /// its program's last output.
 pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
-    let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
-    let deadline = pod.metadata.deletion_timestamp.as_ref().map(|time| time.0.as_second());
-    if let (Some(node), Some(deadline)) = (node, deadline)
-        && Timestamp::now().as_second() > deadline + TERMINATION_SLACK_SECONDS
-    {
-        return Some(format!(
-            "its node {node} is not responding. If the node is permanently lost, run: kubectl \
-             delete node {node}"
-        ));
+    if let Some(problem) = termination_problem(pod) {
+        return Some(problem);
     }
 
     let text = container_states(pod)

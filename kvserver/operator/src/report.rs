@@ -101,7 +101,11 @@ fn is_voter(server: Server, observation: &Observation) -> bool {
 }
 
 fn stop_message(server: Server, observation: &Observation) -> StepMessage {
-    if is_voter(server, observation) {
+    if observation.observed.record.as_ref().is_some_and(|record| record.fenced.contains(&server)) {
+        let text =
+            format!("Stopping {server}, which has lost its files and created a second cluster");
+        StepMessage::new(NO_STEP, text)
+    } else if is_voter(server, observation) {
         StepMessage::new("Restart", format!("Restarting {server} to apply changes"))
     } else {
         StepMessage::new(NO_STEP, format!("Stopping {server}"))
@@ -152,7 +156,7 @@ fn record_change_messages(
 fn describe_newcomer(Newcomer { server, replaces }: Newcomer) -> String {
     match replaces {
         Some(replaced) => {
-            format!("Replacing {replaced}, whose volume was lost, with new server {server}")
+            format!("Replacing {replaced}, whose data is lost, with new server {server}")
         }
         None => format!("Adding new server {server}"),
     }
@@ -237,28 +241,23 @@ pub(crate) fn explain_problem(problem: &Problem, observation: &Observation) -> S
             "All 255 server IDs have been used. Create a new cluster and restore a backup there"
                 .to_owned()
         }
-        Problem::MajorityLost(survivors) if survivors.is_empty() => {
-            "All volumes are lost. Delete this resource and its config map, recreate the cluster, \
-             and restore a backup"
-                .to_owned()
-        }
+        Problem::MajorityLost(survivors) if survivors.is_empty() => explain_total_loss(observation),
         Problem::MajorityLost(survivors) => format!(
-            "A majority of the volumes is permanently lost, so the cluster cannot write. The \
-             volumes of {} remain. To create a new cluster from one of them, remove any earlier \
-             spec.recoverFrom, wait a few seconds, and run the following command; writes that \
-             only the lost servers confirmed cannot be recovered: kubectl \
-             patch {} {} --type merge --patch '{{\"spec\":{{\"recoverFrom\":\"{}\"}}}}'",
+            "Half or more of the servers have lost their data, so the cluster cannot write. The \
+             volumes of {} remain. {}",
             format_servers(survivors),
-            <RaftCluster>::kind(&()).to_lowercase(),
-            observation.name,
-            survivors[0]
+            recovery_advice(survivors, observation)
         ),
-        Problem::SecondCluster => {
-            "s1 reports that it is the only member, but other servers have volumes. If its files \
-             were erased, delete its volume and its pod. If you removed the others, set \
-             spec.replicas to 1 until the cluster is ready"
-                .to_owned()
-        }
+        Problem::Erased { servers, others } => format!(
+            "The files of {} were erased or replaced, and no other voter has responded. {}",
+            format_servers(servers),
+            recovery_advice(if others.is_empty() { servers } else { others }, observation)
+        ),
+        Problem::SecondCluster(leader) => format!(
+            "{leader} reports that it is the only member, but the operator has not removed the \
+             others. If its files were erased or reverted, delete its volume claim and its pod. If \
+             you removed the others, set spec.replicas to 1 until the cluster is ready"
+        ),
         Problem::NothingToRecover => {
             "spec.recoverFrom applies only if a majority of the volumes are lost, and must name a \
              server whose volume still exists. Remove the field"
@@ -269,13 +268,46 @@ pub(crate) fn explain_problem(problem: &Problem, observation: &Observation) -> S
             let reason = first_attempt.and_then(pod_problem).unwrap_or_default();
             format!(
                 "The backup before the image change failed, so no server was restarted: {reason}. \
-                 To retry: kubectl delete pod --selector {GROUP}/cluster={},{GROUP}/role=task. To \
-                 skip the backup, set `spec.backup: false`",
-                observation.name
+                 To skip it, set `spec.backup: false`. To retry: kubectl delete pod --selector \
+                 {GROUP}/cluster={},{GROUP}/role=task --namespace {}",
+                observation.name, observation.namespace
             )
         }
     };
     StepRefusal::general(message)
+}
+
+fn explain_total_loss(observation: &Observation) -> String {
+    let claims = observation.observed.volumes.iter().filter(|(_, volume)| !volume.terminating);
+    let servers: Vec<Server> = claims.map(|(server, _)| *server).collect();
+    if servers.is_empty() {
+        return "All volumes are lost. Delete this resource and its config map, recreate the \
+                cluster, and restore a backup"
+            .to_owned();
+    }
+    format!(
+        "No voter has the volume claim whose UID is in the config map {}-record. There are claims \
+         for {}, which may hold data. If they are restored copies, write their UIDs there",
+        observation.name,
+        format_servers(&servers)
+    )
+}
+
+/// Explains how to recover from the candidate that is known to have the most data.
+fn recovery_advice(candidates: &[Server], observation: &Observation) -> String {
+    let progress = |server: &&Server| {
+        let status = observation.servers.statuses.get(server)?;
+        Some((status.commit_index, status.last_index))
+    };
+    let Some(best) = candidates.iter().rev().max_by_key(progress) else { return String::new() };
+    format!(
+        "To create a new cluster from what {best} has now, and lose any other writes, remove any \
+         earlier spec.recoverFrom, wait a few seconds, and run: kubectl patch {} {} --namespace {} \
+         --type merge --patch '{{\"spec\":{{\"recoverFrom\":\"{best}\"}}}}'",
+        <RaftCluster>::kind(&()).to_lowercase(),
+        observation.name,
+        observation.namespace
+    )
 }
 
 /// `check` is the pod that has tried the new image.
@@ -286,7 +318,11 @@ fn explain_unusable_image(check: Option<&Pod>) -> StepRefusal {
     };
     message += ". No server was restarted";
     if let Some(pod) = check {
-        message += &format!(". To check it again: kubectl delete pod {}", pod.name_any());
+        message += &format!(
+            ". To check it again: kubectl delete pod {} --namespace {}",
+            pod.name_any(),
+            pod.namespace().unwrap_or_default()
+        );
     }
     StepRefusal { reason: Reason::ImageUnusable, message }
 }

@@ -1,32 +1,80 @@
 //! Queries the servers and requests changes to their cluster.
 
 use crate::api::StepError;
-use crate::plan::Cluster as ClusterState;
+use crate::plan::{Cluster as ClusterState, Erased, Record};
+use kv_cluster::handshake::{Handshake, Hello, Purpose};
 use kv_cluster::join::JoinToken;
-use kv_cluster::protocol::{NodeError, NodeStatus};
+use kv_cluster::protocol::{NodeError, NodeRpcClient, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, Options, Tls};
-use labrpc::context;
+use labrpc::schema::Node;
+use labrpc::tcp::{self, Connection};
+use labrpc::{End, context};
 use raftlab_types::{Role, Server};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 use tarpc::client::RpcError;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 /// Timeout for a server's response. A membership change request returns within three seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for each further status, once one server has responded.
+const NEXT_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The running servers.
 pub(crate) struct Servers {
+    /// The connections to the servers in `statuses`.
     cluster: Cluster,
-    /// The status of each server that responded.
+    /// The status of each server that responded and is not erased.
     pub(crate) statuses: BTreeMap<Server, NodeStatus>,
+    /// The disk IDs of those servers.
+    disks: BTreeMap<Server, u64>,
+    pub(crate) erased: BTreeMap<Server, Erased>,
+}
+
+/// A server's status, and its disk ID from the handshake of the same connection.
+struct Report {
+    status: NodeStatus,
+    disk: u64,
+}
+
+async fn query_server(server: Server, address: String, options: Options) -> Option<Report> {
+    let from = Node::Client(0);
+    let hello =
+        Hello { cluster: options.cluster, from, to: None, purpose: Purpose::Node, card: None };
+    let mut handshake = Handshake::new(hello, options.tls).for_client(None);
+    let disk = Rc::new(Cell::new(0));
+    let reported_disk = disk.clone();
+    handshake.check = Rc::new(move |welcome| {
+        reported_disk.set(welcome.card.disk);
+        Ok(())
+    });
+
+    let timeouts = tcp::Options {
+        connect_timeout: options.timeout,
+        call_timeout: options.timeout,
+        ..tcp::Options::default()
+    };
+    let connection = Connection::through(address, timeouts, Rc::new(handshake));
+    let node = NodeRpcClient::from(End::over_tcp(from, Rc::new(|| None), connection));
+    let status = node.status(context()).await.ok()?;
+    // Check who has responded, because the address may now belong to another pod.
+    (status.server == server).then(|| Report { status, disk: disk.get() })
+}
+
+fn leads_alone(status: &NodeStatus) -> bool {
+    status.role == Role::Leader && status.members.len() == 1
 }
 
 impl Servers {
     /// Queries all servers at once.
     pub(crate) async fn query(
         name: &str,
-        addresses: BTreeMap<Server, String>,
+        mut addresses: BTreeMap<Server, String>,
         tls: Tls,
+        record: Option<&Record>,
     ) -> Servers {
         let options = Options {
             cluster: Some(name.to_owned()),
@@ -34,23 +82,33 @@ impl Servers {
             tls: Some(tls),
             credentials: None,
         };
-        let cluster = Cluster::new(addresses.values().cloned().collect(), options);
-        let responses = if addresses.is_empty() {
-            BTreeMap::new()
-        } else {
-            cluster.broadcast(&addresses, async |node| node.status(context()).await).await
-        };
+        let mut queries = JoinSet::new();
+        for (server, address) in &addresses {
+            queries.spawn_local(query_server(*server, address.clone(), options.clone()));
+        }
 
         let mut statuses = BTreeMap::new();
-        for (server, response) in responses {
-            // Check who has responded, because the address may now belong to another pod.
-            if let Ok(status) = response
-                && status.server == server
-            {
+        let mut disks = BTreeMap::new();
+        let mut erased = BTreeMap::new();
+        let mut limit = RESPONSE_TIMEOUT;
+        while let Ok(Some(result)) = timeout(limit, queries.join_next()).await {
+            let Ok(Some(Report { status, disk })) = result else { continue };
+            let server = status.server;
+            if !record.is_some_and(|record| record.is_erased(server, disk)) {
+                limit = NEXT_STATUS_TIMEOUT;
+                disks.insert(server, disk);
                 statuses.insert(server, status);
+            } else if leads_alone(&status) {
+                erased.insert(server, Erased::LeadsAlone);
+            } else {
+                erased.insert(server, Erased::NeedsOthers);
             }
         }
-        Servers { cluster, statuses }
+
+        // A request must not reach a second cluster.
+        addresses.retain(|server, _| statuses.contains_key(server));
+        let cluster = Cluster::new(addresses.into_values().collect(), options);
+        Servers { cluster, statuses, disks, erased }
     }
 
     /// Returns the cluster as seen by the most up-to-date servers. A leader is reported only if a
@@ -58,8 +116,10 @@ impl Servers {
     /// later membership changes.
     pub(crate) fn cluster_state(&self) -> Option<ClusterState> {
         let participants = self.statuses.values().filter(|status| !status.removed);
-        let latest_status = participants
-            .max_by_key(|status| (status.role == Role::Leader, status.term, status.commit_index))?;
+        // Nobody can depose a leader without other members, so another leader must not hide it.
+        let latest_status = participants.max_by_key(|status| {
+            (leads_alone(status), status.role == Role::Leader, status.term, status.commit_index)
+        })?;
 
         let mut voters = BTreeSet::new();
         let mut learners = BTreeSet::new();
@@ -71,18 +131,17 @@ impl Servers {
             }
         }
 
-        let is_leader = latest_status.role == Role::Leader
-            && self.is_followed_by_majority(latest_status, &voters);
+        // Find the voters that name this server as the leader of its term.
+        let mut disks = self.disks.clone();
+        disks.retain(|server, _| {
+            let status = &self.statuses[server];
+            voters.contains(server)
+                && status.leader == Some(latest_status.server)
+                && status.term == latest_status.term
+        });
+        let is_leader = latest_status.role == Role::Leader && disks.len() * 2 > voters.len();
         let leader = if is_leader { Some(latest_status.server) } else { None };
-        Some(ClusterState { leader, voters, learners, changing: latest_status.changing })
-    }
-
-    /// Whether a majority of the voters name this server as the leader of its term.
-    fn is_followed_by_majority(&self, leader: &NodeStatus, voters: &BTreeSet<Server>) -> bool {
-        let statuses = voters.iter().filter_map(|voter| self.statuses.get(voter));
-        let followers = statuses
-            .filter(|status| status.leader == Some(leader.server) && status.term == leader.term);
-        followers.count() * 2 > voters.len()
+        Some(ClusterState { leader, voters, learners, changing: latest_status.changing, disks })
     }
 
     pub(crate) async fn transfer(&self, to: Server) -> Result<(), StepError> {

@@ -1,8 +1,9 @@
 //! The pods of a cluster: its servers, and tasks that run to completion.
 
 use super::{
-    CERTIFICATES_DIR, ETCD_PORT, HEALTH_PORT, HTTP_PORT, Objects, PORT, ROLE_KEY, TEMPLATE_KEY,
-    TemplateSettings, USER_ID, from_json, join_template, program, token_key, uses_tokens,
+    CERTIFICATES_DIR, ETCD_PORT, HEALTH_PORT, HTTP_PORT, JOIN_VARIABLE, Objects, PORT, ROLE_KEY,
+    TEMPLATE_KEY, TemplateSettings, USER_ID, from_json, join_template, program, token_key,
+    uses_tokens,
 };
 use crate::plan::{StartMode, Template};
 use k8s_openapi::api::core::v1::Pod;
@@ -68,8 +69,6 @@ impl Objects<'_> {
             json!(["run"]),
             settings,
         );
-        pod["metadata"]["annotations"] =
-            json!({ TEMPLATE_KEY: join_template(template).to_string() });
         pod["metadata"]["labels"][ROLE_KEY] = "server".into();
 
         let spec = &mut pod["spec"];
@@ -84,6 +83,11 @@ impl Objects<'_> {
         let container = &mut spec["containers"][0];
         if is_enrolled {
             push(&mut container["env"], self.token_variable(server));
+        }
+        // A pod cannot be changed, but Kubernetes reads this whenever the container starts.
+        if start == StartMode::Bootstrap(Server(1)) {
+            container["envFrom"] =
+                json!([{ "configMapRef": { "name": self.record_name(), "optional": true } }]);
         }
         add_ports_and_probes(container);
         from_json(pod)
@@ -106,14 +110,14 @@ impl Objects<'_> {
                 settings.push(("KVSERVER_CLUSTER_NODES", founders.join(",")));
                 // With an emptied volume and nobody to ask, it would create a second cluster.
                 if last_founder == 1 && !others.is_empty() {
-                    settings.push(("KVSERVER_CLUSTER_JOIN", others.join(",")));
+                    settings.push((JOIN_VARIABLE, others.join(",")));
                 }
             }
             StartMode::Join(replaces) => {
                 if !self.enrolled_servers.contains(&server) {
                     settings.push(("KVSERVER_CLUSTER_NODES", self.node_entry(server)));
                 }
-                settings.push(("KVSERVER_CLUSTER_JOIN", others.join(",")));
+                settings.push((JOIN_VARIABLE, others.join(",")));
                 if let Some(replaced) = replaces {
                     settings.push(("KVSERVER_CLUSTER_REPLACE", replaced.to_string()));
                 }
@@ -281,7 +285,12 @@ impl Objects<'_> {
         let files = self.certificate_files(server);
 
         json!({
-            "metadata": { "name": name, "labels": self.labels(server), "ownerReferences": self.owner() },
+            "metadata": {
+                "name": name,
+                "labels": self.labels(server),
+                "annotations": { TEMPLATE_KEY: join_template(template).to_string() },
+                "ownerReferences": self.owner(),
+            },
             "spec": {
                 "restartPolicy": "Never",
                 "automountServiceAccountToken": false,

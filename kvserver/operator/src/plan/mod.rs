@@ -9,7 +9,9 @@
 //! Invariants
 //! - A server ID is used only once. It belongs to one volume, and a server without that volume is
 //!   permanently lost.
-//! - A volume is deleted only after its server has left the cluster and stopped.
+//! - A used volume is deleted only if the record has the decision to remove its server, and after
+//!   that server has left the cluster and stopped.
+//! - Only servers that have their recorded disks say who the members are.
 //! - A membership change starts only after the previous one has finished.
 //! - Healthy servers are stopped one at a time, and a leader first transfers leadership.
 //! - A pod is created from its server's recorded [`Template`], so a lost pod comes back as it was.
@@ -17,6 +19,7 @@
 //!
 //! This crate uses no clock, no network and no Kubernetes API.
 
+mod erased;
 mod planner;
 mod situation;
 mod state;
@@ -25,7 +28,7 @@ mod upgrade;
 
 pub use planner::plan;
 pub use state::{
-    Cluster, DesiredState, Failure, Newcomer, ObservedState, Pod, Record, Recovery, Stage, Task,
-    Template, Volume,
+    Cluster, DesiredState, Erased, Failure, Newcomer, ObservedState, Pod, Record, Recovery, Stage,
+    Task, Template, Volume,
 };
 pub use step::{Problem, StartMode, Step, WaitReason};

@@ -7,7 +7,6 @@ use crate::plan::{
 };
 use raftlab_types::Server;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// Returns the next step from the `observed` state to the `desired` one.
 pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
@@ -18,37 +17,31 @@ pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
         if !observed.volumes.is_empty() {
             return Step::Stop(Problem::NoRecord);
         }
-        return Step::Write(Record {
-            founders: Server(desired.size),
-            stage: Stage::Volumes,
-            last_id: Server(desired.size),
-            volumes: BTreeMap::new(),
-            templates: BTreeMap::new(),
-            newcomer: None,
-            recovery: None,
-        });
+        return Step::Write(Record::new(desired.size));
     };
 
     let empty_cluster = Cluster::default();
     let cluster = observed.cluster.as_ref().unwrap_or(&empty_cluster);
     let situation = Situation { observed, desired, record, cluster };
-    if situation.may_be_second_cluster() {
+    if let Some(leader) = situation.doubtful_leader() {
         // Keep the others running, so that they can elect a leader that knows better.
         let situation = Situation { cluster: &empty_cluster, ..situation };
         let step = situation.replace_dead_pods().or_else(|| situation.start_servers());
-        return step.unwrap_or(Step::Stop(Problem::SecondCluster));
+        return step.unwrap_or(Step::Stop(Problem::SecondCluster(leader)));
     }
 
     // In order of priority: the first that has something to do decides.
     let steps = [
         Situation::adopt_templates,
         Situation::create_volumes,
+        Situation::fence_second_cluster,
         Situation::replace_dead_pods,
         Situation::recover,
         Situation::abandon_newcomer,
         Situation::start_servers,
         Situation::repair,
         Situation::await_leader,
+        Situation::record_disks,
         Situation::clean_up,
         Situation::add_newcomer,
         Situation::replace_lost_member,
@@ -60,16 +53,6 @@ pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
 }
 
 impl Situation<'_> {
-    /// Whether the only founder denies that several servers are members, although nobody asked to
-    /// remove them. It creates an empty cluster if its files are erased. A single such server
-    /// proves nothing, because it may be an abandoned newcomer.
-    fn may_be_second_cluster(&self) -> bool {
-        self.record.founders == Server(1)
-            && self.cluster.voters.iter().eq(&[Server(1)])
-            && self.desired.size > 1
-            && self.servers_with_volumes().filter(|server| self.has_left(*server)).count() > 1
-    }
-
     /// Creates the volumes of the initial members, and replaces those that are outdated.
     fn create_volumes(&self) -> Option<Step> {
         if self.record.stage == Stage::Founded {
@@ -156,6 +139,9 @@ impl Situation<'_> {
             // belong to any server.
             return Some(self.write_record(|record| {
                 record.volumes.retain(|other, _| *other == server);
+                record.disks.clear();
+                record.removed.clear();
+                record.fenced.clear();
                 record.stage = Stage::Founded;
                 record.newcomer = None;
                 record.recovery = Some(Recovery { server, done: true });
@@ -183,8 +169,11 @@ impl Situation<'_> {
             return None;
         }
 
-        let is_needed = self.cluster.leader.is_none() && self.is_majority_lost();
-        (is_needed && self.has_volume(server)).then(|| self.record_recovery(server))
+        let is_possible = match self.erasure_without_survivors() {
+            Some(_) => self.volume(server).is_some_and(|volume| !volume.terminating),
+            None => self.is_majority_lost() && self.has_volume(server),
+        };
+        (is_possible && self.cluster.leader.is_none()).then(|| self.record_recovery(server))
     }
 
     fn record_recovery(&self, server: Server) -> Step {
@@ -219,7 +208,10 @@ impl Situation<'_> {
         if let Some(step) = self.stop(server) {
             return Some(step);
         }
-        Some(self.write_record(|record| record.newcomer = None))
+        Some(self.write_record(|record| {
+            record.newcomer = None;
+            record.removed.insert(server);
+        }))
     }
 
     /// Starts every server that belongs to the cluster and still has its volume.
@@ -251,6 +243,9 @@ impl Situation<'_> {
             return is_needless.then_some(Step::Stop(Problem::NothingToRecover));
         }
 
+        if let Some(problem) = self.erasure_without_survivors() {
+            return Some(Step::Stop(problem));
+        }
         let voters = self.voters();
         let lost = self.lost_voters();
         // Without any volume, no server is left to report the voters.
@@ -321,6 +316,11 @@ impl Situation<'_> {
             let is_healthy = self.pod(*server).is_some_and(|pod| pod.ready);
             (is_healthy, Reverse(*server))
         })?;
+        if !self.record.removed.contains(&victim) {
+            return Some(self.write_record(|record| {
+                record.removed.insert(victim);
+            }));
+        }
         Some(self.remove(victim))
     }
 
@@ -340,12 +340,7 @@ impl Situation<'_> {
         self.transfer_leadership(server).unwrap_or(Step::Remove(server))
     }
 
-    /// Returns whether a server has left the cluster and is not about to join.
-    fn has_left(&self, server: Server) -> bool {
-        !self.is_member(server) && !self.is_newcomer(server)
-    }
-
-    /// Stops servers that have left the cluster, and then deletes their volumes.
+    /// Stops servers that have left the cluster, and then deletes or forgets their volumes.
     fn clean_up(&self) -> Option<Step> {
         // Stop the pods.
         for (&server, pod) in &self.observed.pods {
@@ -367,15 +362,18 @@ impl Situation<'_> {
             }
         }
 
-        // Once a server's pod is gone, delete its recorded volume, and then forget it.
+        // Once a server's pod is gone, delete its volume if that was decided, and then forget it.
         for &server in self.record.volumes.keys() {
             if !self.has_left(server) || self.pod(server).is_some() {
                 continue;
             }
+            let may_delete = self.record.removed.contains(&server) && !self.is_erased(server);
             match self.volume(server) {
                 Some(volume) if volume.terminating => {}
-                Some(_) => return Some(Step::DeleteVolume(server)),
-                None => return Some(self.forget_volume(server)),
+                // The members' volumes are being deleted. This one is a spare until they are replaced.
+                Some(_) if self.is_majority_lost() => {}
+                Some(_) if may_delete => return Some(Step::DeleteVolume(server)),
+                Some(_) | None => return Some(self.forget_volume(server)),
             }
         }
         None

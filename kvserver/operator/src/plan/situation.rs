@@ -21,6 +21,9 @@ impl Situation<'_> {
         let mut record = self.record.clone();
         change(&mut record);
         record.templates.retain(|server, _| record.volumes.contains_key(server));
+        record.disks.retain(|server, _| record.volumes.contains_key(server));
+        record.removed.retain(|server| record.volumes.contains_key(server));
+        record.fenced.retain(|server| record.volumes.contains_key(server));
         for server in record.volumes.keys() {
             record.templates.entry(*server).or_insert_with(|| self.template(*server).clone());
         }
@@ -84,9 +87,18 @@ impl Situation<'_> {
             .filter(|volume| self.record.volumes.get(&server) == Some(&volume.uid))
     }
 
-    /// Returns whether a server's volume exists and is not being deleted.
+    /// Returns whether a server's volume exists, and is neither being deleted nor known to be erased.
     pub(super) fn has_volume(&self, server: Server) -> bool {
-        self.volume(server).is_some_and(|volume| !volume.terminating)
+        self.volume(server).is_some_and(|volume| !volume.terminating) && !self.is_erased(server)
+    }
+
+    pub(super) fn is_erased(&self, server: Server) -> bool {
+        self.observed.erased.contains_key(&server) || self.record.fenced.contains(&server)
+    }
+
+    /// Returns whether a server has left the cluster and is not about to join.
+    pub(super) fn has_left(&self, server: Server) -> bool {
+        !self.is_member(server) && !self.is_newcomer(server)
     }
 
     pub(super) fn is_member(&self, server: Server) -> bool {

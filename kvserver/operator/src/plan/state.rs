@@ -47,9 +47,40 @@ pub struct Record {
     pub newcomer: Option<Newcomer>,
     /// The current or last recovery from a single volume.
     pub recovery: Option<Recovery>,
+    /// The ID in each voter's data directory. A server whose files are erased draws a new one.
+    #[serde(default)]
+    pub disks: BTreeMap<Server, u64>,
+    /// The servers that the operator has decided to remove, with their volumes. The decision is
+    /// never withdrawn, because a request that timed out may still take effect.
+    #[serde(default)]
+    pub removed: BTreeSet<Server>,
+    /// The servers that must not run, because they have created a second cluster.
+    #[serde(default)]
+    pub fenced: BTreeSet<Server>,
 }
 
 impl Record {
+    /// Returns the record of a new cluster.
+    pub fn new(size: u8) -> Record {
+        Record {
+            founders: Server(size),
+            stage: Stage::Volumes,
+            last_id: Server(size),
+            volumes: BTreeMap::new(),
+            templates: BTreeMap::new(),
+            newcomer: None,
+            recovery: None,
+            disks: BTreeMap::new(),
+            removed: BTreeSet::new(),
+            fenced: BTreeSet::new(),
+        }
+    }
+
+    /// Whether a server that reports this disk has lost the files that it had.
+    pub fn is_erased(&self, server: Server, disk: u64) -> bool {
+        self.disks.get(&server).is_some_and(|recorded| *recorded != disk)
+    }
+
     /// Returns the initial members.
     pub(crate) fn founder_ids(&self) -> impl Iterator<Item = Server> + use<> {
         let Server(last_founder) = self.founders;
@@ -98,6 +129,8 @@ pub struct ObservedState {
     pub pods: BTreeMap<Server, Pod>,
     /// The cluster as reported by its servers, if any responds.
     pub cluster: Option<Cluster>,
+    /// The servers that respond, but are [erased](Record::is_erased). `cluster` ignores them.
+    pub erased: BTreeMap<Server, Erased>,
     /// The servers whose pods Kubernetes has just refused to create.
     pub refused_pods: BTreeSet<Server>,
     /// The check that the desired image can be pulled and contains the programs.
@@ -106,6 +139,15 @@ pub struct ObservedState {
     pub backup: Task,
     /// Whether the recorded recovery has finished.
     pub recovered: bool,
+}
+
+/// What a server does after it has lost its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Erased {
+    /// It leads a new cluster, whose only member it is.
+    LeadsAlone,
+    /// It depends on other servers, which reject it if they have their data.
+    NeedsOthers,
 }
 
 /// The volume of a server.
@@ -148,6 +190,8 @@ pub enum Failure {
     Image,
     /// Its program keeps exiting.
     Crash,
+    /// Its pod has not started in the usual time, for another reason.
+    Stuck,
 }
 
 /// The state of the cluster as reported by its servers.
@@ -161,6 +205,8 @@ pub struct Cluster {
     pub learners: BTreeSet<Server>,
     /// Whether a membership change is in progress.
     pub changing: bool,
+    /// The disk IDs of the leader, and of the voters that follow it.
+    pub disks: BTreeMap<Server, u64>,
 }
 
 /// The state of a pod that runs to completion.

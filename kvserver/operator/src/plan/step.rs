@@ -16,8 +16,8 @@ pub enum Step {
     /// Delete the observed pod. If its server is a member, the other servers must first confirm
     /// that they will still have a quorum.
     DeletePod(Server),
-    /// Delete the observed pod even though the cluster will be unavailable until it restarts. With
-    /// one or two servers, this cannot be avoided.
+    /// Delete the observed pod without asking the others: with one or two servers, an outage cannot
+    /// be avoided, and a fenced server is of no use to them.
     Interrupt(Server),
     /// Delete the observed volume, unless it or the record has changed since it was read.
     DeleteVolume(Server),
@@ -92,8 +92,15 @@ pub enum Problem {
     NoIds,
     /// A majority of the volumes have been lost. Contains the remaining servers.
     MajorityLost(Vec<Server>),
-    /// The only initial member may have lost its files and created an empty cluster.
-    SecondCluster,
+    /// This server claims to be the only member, although the operator has not removed the others.
+    SecondCluster(Server),
+    /// Servers have lost their files, and no voter is known to have kept them.
+    Erased {
+        /// The servers whose files were erased or replaced.
+        servers: Vec<Server>,
+        /// The other servers that have a volume.
+        others: Vec<Server>,
+    },
     /// A recovery was requested, but the majority has not been lost.
     NothingToRecover,
     /// The desired image cannot be pulled, or lacks a program.

@@ -7,10 +7,10 @@
 mod situations;
 mod world;
 
-use operator::plan::{ObservedState, Step, plan};
+use operator::plan::{ObservedState, Step};
 use std::collections::HashSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
-use world::{CRASHING_IMAGE, Disruptions, MISSING_IMAGE, Spec, StepBasis, World};
+use world::{CRASHING_IMAGE, Disruptions, MISSING_IMAGE, Memory, Spec, StepBasis, World};
 
 /// The progress of one operator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -27,7 +27,18 @@ type State = (World, [Operator; 2]);
 fn successors((world, operators): &State, operator_count: usize) -> Vec<State> {
     let worlds = world.events().into_iter().chain(world.disruptions());
     let mut next: Vec<State> = worlds.map(|world| (world, operators.clone())).collect();
-    for (index, operator) in operators.iter().enumerate().take(operator_count) {
+
+    // A call that never returns may take effect at any later time, or not at all.
+    if let [Operator::Decided(_), Operator::Idle] = operators
+        && let Some(world) = world.after_lost_call()
+    {
+        next.push((world, [Operator::Idle, operators[0].clone()]));
+    }
+
+    for (index, operator) in operators.iter().enumerate() {
+        if index >= operator_count && *operator == Operator::Idle {
+            continue;
+        }
         let mut world = world.clone();
         let mut operators = operators.clone();
         operators[index] = match operator {
@@ -50,10 +61,7 @@ fn successors((world, operators): &State, operator_count: usize) -> Vec<State> {
 }
 
 fn decide(observed_world: &World, current_world: &World, observed: ObservedState) -> Operator {
-    let step = plan(
-        &ObservedState { cluster: current_world.query_servers(), ..observed },
-        &observed_world.desired(),
-    );
+    let step = current_world.decide(observed, &observed_world.desired());
     if matches!(step, Step::Wait(_) | Step::Done | Step::Stop(_)) {
         Operator::Idle
     } else {
@@ -122,7 +130,7 @@ fn recreated_pods_keep_their_image_until_upgraded() {
 fn a_refused_object_blocks_nothing_else() {
     explore(3, 1, Disruptions { refusals: 1, evictions: 1, ..Disruptions::default() });
     explore(1, 1, Disruptions { refusals: 1, ..changes(&[Spec::new(2, 1)]) });
-    let oversized_spec = Spec { is_oversized: true, ..Spec::new(3, 0) };
+    let oversized_spec = Spec { memory: Memory::TooMuch, ..Spec::new(3, 0) };
     explore(3, 1, Disruptions { evictions: 1, ..changes(&[oversized_spec, Spec::new(3, 0)]) });
 }
 
@@ -142,6 +150,32 @@ fn lost_pods_and_volumes_are_replaced() {
     explore_all(3, &Disruptions { losses: 1, ..Disruptions::default() });
     explore_all(3, &Disruptions { deletions: 1, ..Disruptions::default() });
     explore(3, 1, Disruptions { losses: 2, ..Disruptions::default() });
+}
+
+#[test]
+fn erased_volumes_never_cost_the_last_copy() {
+    for (size, later_sizes) in [(1, &[2, 1][..]), (1, &[3]), (2, &[1]), (3, &[2])] {
+        let specs: Vec<_> = later_sizes.iter().map(|size| Spec::new(*size, 0)).collect();
+        explore(size, 1, Disruptions { erasures: 1, ..changes(&specs) });
+    }
+    explore(1, 2, Disruptions { erasures: 1, ..changes(&[Spec::new(2, 0)]) });
+    explore(3, 1, Disruptions { erasures: 2, ..Disruptions::default() });
+}
+
+#[test]
+fn a_corrected_spec_reaches_pods_that_never_start() {
+    for (size, later_size) in [(1, 1), (1, 2), (2, 2), (3, 3)] {
+        let corrected = Spec::new(later_size, 0);
+        explore(size, 1, changes(&[Spec { memory: Memory::TooLittle, ..corrected }, corrected]));
+    }
+}
+
+#[test]
+fn calls_may_never_return() {
+    for (size, later_size) in [(1, 2), (2, 1), (3, 2)] {
+        let resize = changes(&[Spec::new(later_size, 0)]);
+        explore(size, 1, Disruptions { lost_calls: 1, erasures: u8::from(size < 3), ..resize });
+    }
 }
 
 #[test]

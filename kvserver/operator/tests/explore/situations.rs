@@ -11,13 +11,10 @@ fn stopped_cluster(size: u8) -> (ObservedState, DesiredState) {
     let servers = || (1..=size).map(Server);
     let volume = Volume { uid: String::new(), terminating: false, outdated: false, unused: false };
     let record = Record {
-        founders: Server(size),
         stage: Stage::Founded,
-        last_id: Server(size),
         volumes: servers().map(|server| (server, String::new())).collect(),
         templates: servers().map(|server| (server, Template::default())).collect(),
-        newcomer: None,
-        recovery: None,
+        ..Record::new(size)
     };
     let observed = ObservedState {
         record: Some(record),
@@ -64,7 +61,7 @@ fn led_by_s1(size: u8) -> Option<Cluster> {
 
 #[test]
 fn an_erased_founder_does_not_cost_the_others_their_volumes() {
-    for size in [3, 5] {
+    for size in [2, 3, 5] {
         let (mut observed, mut desired) = stopped_cluster(size);
         record(&mut observed).founders = Server(1);
         observed.cluster = led_by_s1(1);
@@ -75,6 +72,24 @@ fn an_erased_founder_does_not_cost_the_others_their_volumes() {
 
         desired.size = 1;
         assert_eq!(plan(&observed, &desired), Step::DeletePod(Server(2)));
+    }
+}
+
+#[test]
+fn a_volume_is_deleted_only_on_a_recorded_decision() {
+    for size in [2, 3, 4] {
+        let (mut observed, mut desired) = stopped_cluster(size);
+        observed.cluster = led_by_s1(size - 1);
+        desired.size = size - 1;
+        for server in (1..size).map(Server) {
+            expect_start(&mut observed, &desired, server);
+        }
+        let mut decided = observed.clone();
+        record(&mut decided).removed.insert(Server(size));
+        assert_eq!(plan(&decided, &desired), Step::DeleteVolume(Server(size)));
+
+        expect_write(&mut observed, &desired);
+        assert_eq!(plan(&observed, &desired), Step::Done);
     }
 }
 

@@ -1,11 +1,12 @@
 //! A model of the parts of Kubernetes and of a cluster's servers that the operator interacts with.
 
 mod events;
+mod servers;
 mod settle;
 
 use operator::plan::{
-    Cluster, DesiredState, Failure, Newcomer, ObservedState, Pod, Record, StartMode, Step, Task,
-    Template, Volume,
+    DesiredState, Failure, Newcomer, ObservedState, Pod, Record, StartMode, Step, Task, Template,
+    Volume,
 };
 use raftlab_types::Server;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,13 +16,33 @@ pub(crate) const MISSING_IMAGE: u8 = 9;
 /// An image that passes the operator's check, but whose server exits.
 pub(crate) const CRASHING_IMAGE: u8 = 8;
 
+/// The memory limit of a pod.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) enum Memory {
+    #[default]
+    Enough,
+    /// The quota does not allow the pod.
+    TooMuch,
+    /// Kubernetes accepts the pod, but it never starts.
+    TooLittle,
+}
+
+impl Memory {
+    fn settings(self) -> &'static str {
+        match self {
+            Memory::Enough => "",
+            Memory::TooMuch => "too much",
+            Memory::TooLittle => "too little",
+        }
+    }
+}
+
 /// What a user asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Spec {
     pub(crate) size: u8,
     pub(crate) image: u8,
-    /// Whether a pod needs more memory than the quota allows.
-    pub(crate) is_oversized: bool,
+    pub(crate) memory: Memory,
     /// Whether the storage class does not exist.
     pub(crate) lacks_class: bool,
 }
@@ -33,11 +54,8 @@ impl Spec {
     }
 }
 
-fn template(image: u8, is_oversized: bool) -> Template {
-    Template {
-        image: image.to_string(),
-        settings: if is_oversized { "oversized" } else { "" }.to_owned(),
-    }
+fn template(image: u8, memory: Memory) -> Template {
+    Template { image: image.to_string(), settings: memory.settings().to_owned() }
 }
 
 fn failure(image: u8) -> Option<Failure> {
@@ -58,6 +76,8 @@ enum Object {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct ModelVolume {
+    uid: u8,
+    /// The ID in its files, which changes if they are erased.
     disk: u8,
     terminating: bool,
     /// Whether it has no storage, because its class does not exist.
@@ -68,6 +88,7 @@ struct ModelVolume {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ModelPod {
     image: u8,
+    memory: Memory,
     start: StartMode,
     /// The disk that the pod's server started with.
     disk: Option<u8>,
@@ -82,6 +103,10 @@ pub(crate) struct Disruptions {
     pub(crate) losses: u8,
     /// Volumes that a user deletes while their pods are running.
     pub(crate) deletions: u8,
+    /// Volumes whose files are erased, after which their containers restart.
+    pub(crate) erasures: u8,
+    /// Calls that the operator gives up on.
+    pub(crate) lost_calls: u8,
     /// Pods that are evicted, and must be recreated.
     pub(crate) evictions: u8,
     /// Objects that Kubernetes refuses to create for some time.
@@ -204,8 +229,8 @@ impl World {
         };
         let pod = |(server, pod): (&Server, &ModelPod)| {
             let observed = Pod {
-                template: template(pod.image, false),
-                failure: failure(pod.image),
+                template: template(pod.image, pod.memory),
+                failure: self.pod_failure(*server, pod),
                 running: pod.disk.is_some(),
                 ready: is_ready(*server),
                 terminating: pod.terminating,
@@ -218,7 +243,7 @@ impl World {
             (
                 *server,
                 Volume {
-                    uid: volume.disk.to_string(),
+                    uid: volume.uid.to_string(),
                     terminating: volume.terminating,
                     outdated,
                     unused: volume.unused,
@@ -230,6 +255,7 @@ impl World {
             volumes: self.volumes.iter().map(volume).collect(),
             pods: self.pods.iter().map(pod).collect(),
             cluster: None,
+            erased: BTreeMap::new(),
             refused_pods: self.refused_pods.clone(),
             image_check: match self.spec.image {
                 image if !self.checked_images.contains(&image) => Task::None,
@@ -245,19 +271,8 @@ impl World {
         }
     }
 
-    /// Returns what the servers report.
-    pub(crate) fn query_servers(&self) -> Option<Cluster> {
-        let is_healthy = |server: &Server| self.is_healthy(*server);
-        (!self.voters.is_empty() && self.pods.keys().any(is_healthy)).then(|| Cluster {
-            leader: self.leader,
-            voters: self.voters.clone(),
-            learners: self.learner.iter().map(|newcomer| newcomer.server).collect(),
-            changing: self.learner.is_some(),
-        })
-    }
-
     pub(crate) fn desired(&self) -> DesiredState {
-        let template = template(self.spec.image, self.spec.is_oversized);
+        let template = template(self.spec.image, self.spec.memory);
         DesiredState {
             size: self.spec.size,
             template,
@@ -294,6 +309,7 @@ impl World {
                 self.volumes.insert(
                     *server,
                     ModelVolume {
+                        uid: disks + 1,
                         disk: disks + 1,
                         terminating: false,
                         is_pending: basis.spec.lacks_class,
@@ -307,8 +323,10 @@ impl World {
                 self.create_pod(*server, *start);
             }
             Step::DeletePod(server) if self.is_unchanged(*server, basis) => {
+                // The operator asks for permission only if it knows a leader.
+                let cluster = self.query_servers(self.observe()).cluster;
                 let is_active_member = self.voters.contains(server)
-                    && self.leader.is_some()
+                    && cluster.is_some_and(|cluster| cluster.leader.is_some())
                     && self.is_healthy(*server);
                 if (!is_active_member
                     || self.learner.is_none() && self.is_majority(&self.voters, Some(*server)))
@@ -378,12 +396,14 @@ impl World {
         if let Some(volume) = self
             .volumes
             .get_mut(&server)
-            .filter(|volume| volume.disk.to_string() == record.volumes[&server])
+            .filter(|volume| volume.uid.to_string() == record.volumes[&server])
         {
             volume.unused = false;
         }
         let template = &record.templates[&server];
-        if !template.settings.is_empty() || self.refused_object == Some(Object::Pod(server)) {
+        if template.settings == Memory::TooMuch.settings()
+            || self.refused_object == Some(Object::Pod(server))
+        {
             self.refused_pods.insert(server);
             return;
         }
@@ -394,11 +414,19 @@ impl World {
                 "{server} got its image too early: {self:#?}"
             );
         }
+        let memory = if template.settings.is_empty() { Memory::Enough } else { Memory::TooLittle };
         let incarnation = &mut self.created_counts.entry(server).or_default().1;
         *incarnation += 1;
         self.pods.insert(
             server,
-            ModelPod { image, start, disk: None, terminating: false, incarnation: *incarnation },
+            ModelPod {
+                image,
+                memory,
+                start,
+                disk: None,
+                terminating: false,
+                incarnation: *incarnation,
+            },
         );
         self.refused_pods.remove(&server);
         let broken_count = self.pods.values().filter(|pod| failure(pod.image).is_some()).count();

@@ -5,7 +5,7 @@ use http::{Method, Request, Response, StatusCode};
 use k8s_openapi::jiff::Timestamp;
 use kube::client::Body;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
@@ -25,6 +25,8 @@ pub(crate) struct Store {
     pub(crate) status_history: Vec<Value>,
     /// The objects that cannot be created, by kind and name, with the status code and the message.
     pub(crate) refusals: BTreeMap<(&'static str, &'static str), (StatusCode, &'static str)>,
+    /// If set, the first request with each method and path gets no response, and is noted here.
+    pub(crate) unanswered: Option<BTreeSet<String>>,
 }
 
 type ApiResult = Result<Value, (StatusCode, &'static str)>;
@@ -66,6 +68,7 @@ impl Store {
         }
         object["metadata"]["uid"] = format!("{name}-{}", self.version).into();
         object["metadata"]["generation"] = 1.into();
+        object["metadata"]["namespace"] = "default".into();
         Ok(self.put(kind, object))
     }
 
@@ -181,6 +184,10 @@ impl Service<Request<Body>> for FakeApi {
                     json!({ "status": "Failure", "code": code.as_u16(), "reason": reason, "message": reason }),
                 ),
             };
+            let call = format!("{} {}", head.method, head.uri.path());
+            if api.lock().unanswered.as_mut().is_some_and(|calls| calls.insert(call)) {
+                std::future::pending::<()>().await;
+            }
             let response =
                 Response::builder().status(code).body(response.to_string().into_bytes().into());
             Ok(response.expect("the response is valid"))

@@ -4,6 +4,7 @@
 
 mod api;
 mod authority;
+mod faults;
 mod manifests;
 mod node;
 mod refusals;
@@ -340,6 +341,9 @@ fn lost_node_is_removed_by_the_user() {
         let mut pod = kubernetes.object("pods", "kv-s2");
         pod["spec"]["nodeName"] = FAILED_NODE.into();
         pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+        pod["status"]["conditions"] = json!([
+            { "type": "DisruptionTarget", "status": "True", "reason": "DeletionByTaintManager" },
+        ]);
         kubernetes.api.lock().put("pods", pod);
         kubernetes.wait_for_message("kubectl delete node gone").await;
         // Kubernetes then deletes that node's pods.

@@ -1,6 +1,6 @@
 //! What happens without the operator: progress, failures and user requests.
 
-use super::{Object, World, failure};
+use super::{Object, World};
 use operator::plan::{Newcomer, StartMode};
 use raftlab_types::Server;
 
@@ -19,7 +19,7 @@ impl World {
             if pod.terminating {
                 add_successor(&|world| world.lose_pod(*server));
             } else if let (None, Some(volume)) = (pod.disk, self.volumes.get(server))
-                && failure(pod.image).is_none()
+                && self.pod_failure(*server, pod).is_none()
                 && !volume.is_pending
             {
                 add_successor(&|world| {
@@ -65,10 +65,32 @@ impl World {
         next
     }
 
-    fn lose_pod(&mut self, server: Server) {
+    pub(super) fn lose_pod(&mut self, server: Server) {
         self.pods.remove(&server);
         self.leader =
             self.leader.filter(|leader| *leader != server && self.is_majority(&self.voters, None));
+    }
+
+    fn erase(&mut self, server: Server) {
+        // No UID is that high.
+        self.volumes.get_mut(&server).expect("the volume exists").disk += 10;
+        if let Some(mut pod) = self.pods.get(&server).copied() {
+            self.lose_pod(server);
+            pod.disk = None;
+            self.pods.insert(server, pod);
+        }
+        // If there has never been another server, the cluster that it creates is the only one.
+        if self.record.as_ref().is_some_and(|record| record.last_id == Server(1)) {
+            self.voters.clear();
+            self.known_disks.clear();
+        }
+    }
+
+    pub(crate) fn after_lost_call(&self) -> Option<World> {
+        let lost_calls = self.disruptions.lost_calls.checked_sub(1)?;
+        let mut world = self.clone();
+        world.disruptions.lost_calls = lost_calls;
+        Some(world)
     }
 
     /// Returns the states after each possible failure or user request.
@@ -93,6 +115,14 @@ impl World {
                 world.may_lack_volumes = true;
                 world.volumes.get_mut(server).expect("the volume exists").terminating = true;
             });
+        }
+        for server in self.volumes.keys() {
+            if self.disruptions.erasures > 0 && self.known_disks.contains_key(server) {
+                add_successor(&|world| {
+                    world.disruptions.erasures -= 1;
+                    world.erase(*server);
+                });
+            }
         }
         for server in self.pods.keys().filter(|_| self.disruptions.evictions > 0) {
             add_successor(&|world| {

@@ -1,7 +1,7 @@
 //! Checks that the operator reaches the desired state, or stops for a good reason.
 
-use super::{Object, World, failure};
-use operator::plan::{ObservedState, Problem, Stage, Step, plan};
+use super::{Memory, Object, World, failure};
+use operator::plan::{Problem, Stage, Step};
 use raftlab_types::Server;
 
 impl World {
@@ -26,22 +26,34 @@ impl World {
     }
 
     fn after_next_step(&self) -> Option<World> {
-        let step = plan(
-            &ObservedState { cluster: self.query_servers(), ..self.observe() },
-            &self.desired(),
-        );
+        let step = self.decide(self.observe(), &self.desired());
         let mut next = self.clone();
         next.apply_step(&step, &self.step_basis(&step));
         if next != *self {
             return Some(next);
         }
         // Kubernetes refuses an object until the operator can do nothing else.
-        if self.refused_object.is_some() || !self.refused_pods.is_empty() && !self.spec.is_oversized
+        if self.refused_object.is_some()
+            || !self.refused_pods.is_empty() && self.spec.memory != Memory::TooMuch
         {
             self.check_other_members_running();
             return Some(World { refused_object: None, refused_pods: Default::default(), ..next });
         }
+        if step != Step::Done
+            && let Some(server) = self.rejected_server()
+        {
+            // It says that it must be replaced, so a user deletes its volume.
+            next.volumes.remove(&server);
+            next.lose_pod(server);
+            return Some(next);
+        }
         match step {
+            Step::Stop(Problem::Erased { servers, others }) => {
+                assert!(others.iter().all(|other| !self.voters.contains(other)), "{self:#?}");
+                assert!(self.recover.is_none(), "the advised recovery has no effect: {self:#?}");
+                let advised = *others.first().unwrap_or(&servers[0]);
+                return Some(World { recover: Some((advised, false)), ..next });
+            }
             Step::Done => self.check_done(),
             Step::Stop(Problem::MajorityLost(survivors)) => {
                 let survivors =
@@ -50,19 +62,29 @@ impl World {
             }
             Step::Wait(_) | Step::Stop(Problem::ImageUnusable)
                 if failure(self.spec.image).is_some()
-                    || self.spec.is_oversized
+                    || self.spec.memory != Memory::Enough
                     || self.spec.lacks_class =>
             {
                 let is_bootstrapped =
                     self.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
+                let needs_outage = self.spec.memory == Memory::TooLittle && self.voters.len() < 3;
                 assert!(
-                    !is_bootstrapped || self.leader.is_some(),
+                    !is_bootstrapped || needs_outage || self.leader.is_some(),
                     "the operator stops too many servers: {self:#?}"
                 );
             }
             step => panic!("{step:?} has no effect: {self:#?}"),
         }
         None
+    }
+
+    /// Returns a server that has lost its files, although the operator cannot see that.
+    fn rejected_server(&self) -> Option<Server> {
+        let erased = self.query_servers(self.observe()).erased;
+        self.pods
+            .keys()
+            .copied()
+            .find(|server| self.has_lost_files(*server) && !erased.contains_key(server))
     }
 
     /// Checks that a refusal holds back no other member.
@@ -78,7 +100,13 @@ impl World {
     }
 
     fn check_done(&self) {
-        let is_up_to_date = self.pods.values().all(|pod| pod.image == self.spec.image);
+        let is_up_to_date = self
+            .pods
+            .values()
+            .all(|pod| pod.image == self.spec.image && pod.memory == self.spec.memory);
+        assert!(self.voters.iter().all(|voter| self.is_healthy(*voter)), "{self:#?}");
+        // An erased volume may have the writes of a second cluster.
+        let intact = self.volumes.keys().filter(|server| !self.has_lost_files(**server));
         assert!(
             self.voters.len() == usize::from(self.spec.size)
                 && self.voters.iter().eq(self.pods.keys())
@@ -86,7 +114,7 @@ impl World {
             "the result is not the desired state: {self:#?}"
         );
         assert!(
-            self.recover.is_some() || self.voters.iter().eq(self.volumes.keys()),
+            self.recover.is_some() || self.voters.iter().eq(intact),
             "a volume is left behind: {self:#?}"
         );
     }
@@ -98,7 +126,7 @@ impl World {
             // confirmed writes that only lost servers knew of.
             let recorded = self.record.as_ref().and_then(|record| record.volumes.get(voter));
             self.volumes.get(voter).is_some_and(|volume| {
-                (!volume.unused || recorded.is_none_or(|uid| *uid == volume.disk.to_string()))
+                (!volume.unused || recorded.is_none_or(|uid| *uid == volume.uid.to_string()))
                     && self.known_disks.get(voter).is_none_or(|disk| *disk == volume.disk)
             })
         };
