@@ -52,7 +52,7 @@ pub struct Files {
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("cannot read {}: {why}. To create certificates, run `kv tls init`", path.display())]
+    #[error("cannot read {}: {why}. If the cluster has no certificates yet, create them with `kv tls init`", path.display())]
     Unreadable {
         /// The file.
         path: PathBuf,
@@ -93,7 +93,8 @@ impl Acceptors {
         // Clones share the certificates and the session cache.
         let mut config = config.clone();
         if options.http2 {
-            config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            config.alpn_protocols =
+                vec![b"h2".to_vec(), b"http/1.1".to_vec(), b"http/1.0".to_vec()];
         }
         Arc::new(config).into()
     }
@@ -152,7 +153,7 @@ pub struct Tls {
 /// How a server accepts a connection.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AcceptOptions {
-    /// Whether to negotiate HTTP/2 or HTTP/1.1 with ALPN, which many gRPC clients require.
+    /// Whether to negotiate HTTP/2 or HTTP/1 with ALPN, which many gRPC clients require.
     pub http2: bool,
     /// Whether the client may omit its certificate. The caller must then authenticate it in another
     /// way.

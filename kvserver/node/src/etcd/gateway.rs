@@ -1,6 +1,6 @@
 //! Serves etcd's methods as JSON over HTTP, like etcd's own gateway: for example `POST
-//! /v3/kv/range`. Streaming methods return one response per line. GET requests are for the version,
-//! health checks and metrics.
+//! /v3/kv/range`. Streaming methods return one response per line. GET and HEAD requests are for the
+//! version, health checks and metrics.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::encoded::off_thread;
@@ -117,7 +117,7 @@ where
 {
     let ctx = ctx.for_request(request.headers());
     let path = request.uri().path();
-    if request.method() == Method::GET {
+    if matches!(*request.method(), Method::GET | Method::HEAD) {
         let response = handle_get(&ctx, path, request.uri().query().unwrap_or_default()).await;
         return response.unwrap_or_else(|error| error_response(&error));
     }

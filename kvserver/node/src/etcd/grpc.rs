@@ -33,6 +33,8 @@ use real_tokio::io::{AsyncRead, AsyncWrite};
 use serde::Serialize;
 use std::io;
 use std::pin::pin;
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// The flow-control window for data from the caller.
 const WINDOW_BYTES: u32 = 1 << 20;
@@ -49,6 +51,8 @@ const MAX_STREAMS: u32 = 100_000;
 /// legitimately cancel many calls at once, for example when an upstream request ends. Exceeding
 /// this limit is treated as an attack.
 const MAX_CANCELLED_STREAMS: usize = 10_000;
+/// How long a response of the gateway waits for the end of a request that it does not need.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
 
 // Header names and values are constants, because text would be parsed again for every call.
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -137,8 +141,8 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
 }
 
 /// Returns the body of a non-gRPC request.
-fn body_frames(body: RecvStream) -> impl Stream<Item = Result<Frame<Bytes>, h2::Error>> {
-    futures::stream::unfold(body, async |mut body| {
+fn body_frames(body: &mut RecvStream) -> impl Stream<Item = Result<Frame<Bytes>, h2::Error>> {
+    futures::stream::unfold(body, |body| async move {
         let chunk = body.data().await?;
         let frame = chunk.and_then(|chunk| {
             body.flow_control().release_capacity(chunk.len())?;
@@ -154,10 +158,26 @@ async fn pass_to_gateway(
     request: Request<RecvStream>,
     mut reply: Reply,
 ) -> Result<(), Status> {
-    let request = request.map(|body| StreamBody::new(body_frames(body)));
-    let response = pin!(gateway::handle(ctx, request).map(Ok));
-    let (head, body) = run_cancellable(&mut reply, response).await?.into_parts();
-    let mut stream = reply.respond.send_response(Response::from_parts(head, ()), MORE_FOLLOWS)?;
+    let (head, mut upload) = request.into_parts();
+    let is_head = head.method == Method::HEAD;
+    let response = {
+        let request = Request::from_parts(head, StreamBody::new(body_frames(&mut upload)));
+        run_cancellable(&mut reply, pin!(gateway::handle(ctx, request).map(Ok))).await?
+    };
+
+    // h2 resets a stream whose request has not ended, and curl then discards the response.
+    if !upload.is_end_stream() {
+        let mut frames = pin!(body_frames(&mut upload));
+        let discard = async { while let Some(Ok(_)) = frames.next().await {} };
+        let _ = timeout(DISCARD_TIMEOUT, discard).await;
+    }
+
+    // The response to HEAD ends with its headers.
+    let (head, body) = response.into_parts();
+    let mut stream = reply.respond.send_response(Response::from_parts(head, ()), is_head)?;
+    if is_head {
+        return Ok(());
+    }
 
     let mut chunks = body.into_stream();
     loop {
