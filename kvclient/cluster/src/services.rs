@@ -1,5 +1,9 @@
 //! Service discovery on top of the store. Each address is a key, `services/NAME/ADDRESS`, attached
 //! to a lease, so clients can watch these keys to see addresses appear and disappear.
+//!
+//! Decision: a deregistration first rewrites the key unchanged, so that the history distinguishes
+//! it from the end of a lease. Rejected: detaching the key from its lease, which would leave it
+//! forever if the client failed before the deletion.
 
 use kv_store::{Command, Delete, Keys, LeaseId, MAX_OPERATIONS, Operation, Put, Txn};
 use std::collections::BTreeSet;
@@ -53,6 +57,13 @@ pub fn register(name: &str, addresses: &[String], lease: LeaseId) -> Vec<Command
 fn put_address(name: &str, address: &str, lease: LeaseId) -> Operation {
     let key = key(name, address).as_str().into();
     Operation::Put(Put { key, value: Some(address.into()), lease: Some(lease), previous: false })
+}
+
+/// Returns the command to send before [`deregister`], so that no `kv service run` registers the
+/// address again. The store refuses it if the address is not registered, or if it is full.
+pub fn announce_deregistration(name: &str, address: &str) -> Command {
+    let key = key(name, address).as_str().into();
+    Command::Do(Operation::Put(Put { key, value: None, lease: None, previous: false }))
 }
 
 /// Returns the command that deregisters an address.

@@ -24,6 +24,7 @@ mod lock;
 mod login;
 mod output;
 mod reads;
+mod registration;
 mod requester;
 mod restart;
 mod rotation;

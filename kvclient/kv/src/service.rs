@@ -2,22 +2,18 @@
 
 use crate::Failure;
 use crate::leased_command;
+use crate::registration::Registration;
 use crate::requester::Requester;
 use crate::show::{escape_line, print, print_json};
 use clap::{Args, Subcommand};
+use kv_cluster::NodeClient;
 use kv_cluster::lease::with_lease;
-use kv_cluster::protocol::{Consistency, Events};
+use kv_cluster::protocol::{Consistency, Events, NodeError};
 use kv_cluster::services::{self, key, keys, parse_key, validate_name};
 use kv_store::{Done, Event, Keys, LeaseId, Pair, Read, Revision};
 use labrpc::context;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::time::Duration;
-use tokio::time::sleep;
-
-/// How long a server may hold the request with which `service run` watches its address.
-const MAX_WATCH_TIME: Duration = Duration::from_secs(4);
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Subcommand)]
 pub(crate) enum ServiceCommand {
@@ -111,43 +107,6 @@ async fn register(
     Ok(revision)
 }
 
-/// Registers an address again whenever another instance has taken it over, and has then ended.
-async fn keep_registered(
-    requester: &Requester,
-    name: &str,
-    address: &str,
-    lease: LeaseId,
-    registered_at: Revision,
-) -> ! {
-    let keys = Keys::One(key(name, address).as_str().into());
-    let within_ms = MAX_WATCH_TIME.min(requester.timeout / 2).as_millis() as u64;
-    let handle_events = async |from: Option<Revision>| -> Result<Revision, Failure> {
-        let Events { events, next } = requester.events(&keys, from, within_ms).await?;
-        if let Some(Event::Delete(_, _, Some(deleted))) = events.last() {
-            // Unless it had a lease that has ended, the address was deregistered on purpose.
-            let ttl = requester.ask(async |node| node.remaining(context(), deleted.lease).await);
-            if deleted.lease != 0 && ttl.await?.is_none() {
-                register(requester, name, &[address.to_owned()], lease).await?;
-            }
-        }
-        Ok(next)
-    };
-
-    // No failure ends the command: only the loss of its own lease does.
-    let mut from = Some(registered_at + 1);
-    loop {
-        match handle_events(from).await {
-            Ok(next) => from = Some(next),
-            Err(Failure::Cluster(_)) => sleep(RETRY_DELAY).await,
-            Err(_) => {
-                // The revision may have been compacted, so continue with the current one.
-                from = None;
-                sleep(RETRY_DELAY).await;
-            }
-        }
-    }
-}
-
 async fn renew(
     requester: &Requester,
     Addresses { name, addresses }: &Addresses,
@@ -183,6 +142,16 @@ async fn deregister(
 ) -> Result<(), Failure> {
     let mut missing = Vec::new();
     for address in addresses {
+        let announce = async |node: &NodeClient| {
+            let announcement = services::announce_deregistration(name, address);
+            Ok(match node.execute(context(), announcement).await? {
+                // A full store still accepts the deletion.
+                Ok(_) | Err(NodeError::NoSpace) => Ok(()),
+                Err(error) => Err(error),
+            })
+        };
+        requester.ask(announce).await?;
+
         let answer = requester.execute(&services::deregister(name, address)).await?;
         if answer.done == Done::Delete(0, Vec::new()) {
             missing.push(address.as_str());
@@ -259,16 +228,16 @@ pub(crate) async fn main(
                 let previous = lease_of(requester, &name, &address).await;
                 let revision = register(requester, &name, addresses, lease.id).await?;
                 requester.holds_lease.set(true);
+                let key = key(&name, &address).as_str().into();
+                let registration =
+                    Registration { requester, key, address: &address, lease: lease.id };
                 let code = tokio::select! {
                     code = leased_command::run(lease, &stop, &command, &[]) => code,
-                    never = keep_registered(requester, &name, &address, lease.id, revision) => never,
+                    never = registration.keep(revision) => never,
                 };
 
-                // Hand the address back to an earlier instance. This fails if that has ended.
-                if let Some(previous) = previous
-                    && lease_of(requester, &name, &address).await == Some(lease.id)
-                {
-                    let _ = register(requester, &name, addresses, previous).await;
+                if let Some(previous) = previous {
+                    registration.hand_back(previous).await;
                 }
                 code
             })

@@ -11,7 +11,7 @@ use crate::update::read_pair;
 use axum::extract::Request;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
-use kv_cluster::protocol::Consistency;
+use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::services;
 use kv_store::{Command, Done, LeaseId, Read};
 use labrpc::context;
@@ -114,6 +114,13 @@ pub(crate) async fn deregister(
     _: NoBody,
 ) -> Result<Response, ApiError> {
     let (name, address) = parse_address(path)?;
+    let announcement = services::announce_deregistration(&name, &address);
+    match app.await_response(app.node.execute(context(), announcement)).await? {
+        // A full store still accepts the deletion.
+        Ok(_) | Err(NodeError::NoSpace) => {}
+        Err(error) => return Err(error.into()),
+    }
+
     let answer = execute(&app, services::deregister(&name, &address)).await?;
     match answer.done {
         Done::Delete(0, _) => Err(not_registered_error(&name, &address)),

@@ -86,6 +86,41 @@ fn a_running_service_gets_its_address_back_unless_it_was_deregistered() {
     assert_eq!(kv("service list web"), negative_result("web has no registered addresses"));
 }
 
+#[cfg(unix)]
+#[test]
+fn a_paused_service_distinguishes_a_deregistration_from_an_expiry() {
+    use nix::sys::signal::Signal::{SIGCONT, SIGSTOP};
+
+    let cluster = Cluster::start(1);
+    let servers = format!("--servers={}", cluster.address(1));
+    let kv = |line: &str| {
+        let words: Vec<&str> = line.split(' ').chain([&*servers]).collect();
+        run(cluster.folder(), &words, "").1
+    };
+    let services = ["a:1", "b:1", "c:1"].map(|address| {
+        let arguments = [&servers, "service", "run", "--ttl=600", "web", address];
+        let service = kv_testing::Program::start(&mut cluster.kv_command(&arguments));
+        wait_until("the service is registered", || kv("service list").contains(address));
+        service.signal(SIGSTOP);
+        service
+    });
+
+    kv("service register web a:1 b:1 c:1 --ttl=77");
+    kv("service deregister web a:1 b:1");
+    kv("service register web b:1 --ttl=77");
+    for lease in kv("lease list").lines().filter_map(|line| line.strip_suffix("\t77 s")) {
+        kv(&format!("lease revoke {lease}"));
+    }
+    for service in &services {
+        service.signal(SIGCONT);
+    }
+
+    wait_until("the expired address is back", || kv("service list").contains("c:1"));
+    kv("lease grant 1");
+    wait_until("a second has passed", || kv("lease list").lines().count() == 3);
+    assert_eq!(kv("service list"), "web\tc:1\n");
+}
+
 pub(crate) fn services_are_registered_until_their_lease_expires(cluster: &mut Cluster) {
     cluster.ok(&["service", "register", "web", "10.0.0.1:80", "10.0.0.2:80", "--ttl", "60"]);
     cluster.ok(&["service", "register", "mail", "[::1]:25", "--ttl", "1"]);
