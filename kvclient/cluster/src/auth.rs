@@ -147,6 +147,19 @@ pub struct UserInfo {
 }
 
 impl Overview {
+    /// Returns why a user's password cannot be set, if the store would silently ignore it.
+    pub fn password_refusal(&self, user: &str) -> Option<String> {
+        if self.users.get(user)?.password {
+            return None;
+        }
+        let advice = if self.enabled && user == kv_store::auth::ROOT {
+            "Add another user with a password and the role `root`"
+        } else {
+            "Delete the user, and add it again with its roles"
+        };
+        Some(format!("cannot set a password: this user logs in only with a certificate. {advice}"))
+    }
+
     /// Returns the JSON that `kv` and the HTTP API print.
     pub fn to_json(&self) -> Value {
         let mut roles = Map::new();

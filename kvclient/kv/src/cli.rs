@@ -27,6 +27,10 @@ const EXIT_CODES: &str = "Exit codes: 0 success; 1 negative result, for example 
                           usage error or access denied; 3 the cluster could not execute the \
                           command.";
 
+const UNUSED_TRACE_WARNING: &str = "warning: --trace has no effect here. It applies to a strong \
+                                    `get`, and to `put`, `append`, `cas` and `delete`, of one key \
+                                    with non-empty text and without --lease or --rev";
+
 /// The default timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -61,7 +65,8 @@ pub(crate) struct Arguments {
     #[arg(long, global = true, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
     /// Read consistency: `strong` is linearizable, `leader` may be briefly stale after a leader
-    /// change, `stale` reads any server's local data.
+    /// change, `stale` reads any server's local data. Applies to `get`, `list`, `export`,
+    /// `service list` and `elect` without a value.
     #[arg(long, global = true, value_name = "LEVEL", default_value = "strong")]
     consistency: Consistency,
     /// Write a trace for `tracecheck` to a new file in this directory. Applies to `get`, `put`,
@@ -265,6 +270,31 @@ enum Command {
 }
 
 impl Command {
+    /// Whether the command reads at the level of `--consistency`.
+    fn uses_consistency(&self) -> bool {
+        matches!(
+            self,
+            Command::Get { prefix: false, .. }
+                | Command::Get { rev: None, .. }
+                | Command::List { rev: None, .. }
+                | Command::Export { revision: None, .. }
+                | Command::Elect { value: None, .. }
+                | Command::Service(ServiceCommand::List { .. })
+        )
+    }
+
+    /// Whether the command can write a trace. That also depends on its key and value.
+    fn can_trace(&self) -> bool {
+        matches!(
+            self,
+            Command::Get { .. }
+                | Command::Put { .. }
+                | Command::Append { .. }
+                | Command::Cas { .. }
+                | Command::Delete { .. }
+        )
+    }
+
     /// Whether the command may take any time, so that the timeout applies to each of its requests.
     fn is_open_ended(&self) -> bool {
         match self {
@@ -296,7 +326,27 @@ impl Command {
     }
 }
 
+/// Reports global options that the command does not use. They are an error only if the result would
+/// be wrong, because scripts pass the same options to every command.
+fn check_options(Arguments { consistency, trace, command, .. }: &Arguments) -> Result<(), Failure> {
+    if *consistency != Consistency::Strong && !command.uses_consistency() {
+        if matches!(command, Command::Load(_)) {
+            let reason = "`kv load` measures only strong reads. Omit --consistency";
+            return Err(Failure::Usage(reason.to_owned()));
+        }
+        eprintln!(
+            "warning: --consistency has no effect here. It applies to `get` of one key, to listing \
+             or exporting current keys, to `service list`, and to `elect` without a value"
+        );
+    }
+    if trace.is_some() && !command.can_trace() {
+        eprintln!("{UNUSED_TRACE_WARNING}");
+    }
+    Ok(())
+}
+
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    check_options(&arguments)?;
     let Arguments { servers, cluster: name, tls, user, timeout, consistency, trace, command } =
         arguments;
 
@@ -334,8 +384,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let tls_folder = tls
         .or_else(|| env::var_os("KV_TLS").map(PathBuf::from))
         .or_else(|| servers::local_certificates(servers.as_deref()));
+    let needs_password = matches!(command, Command::Auth(AuthCommand::Token));
     let login::Identity { tls, credentials, fallback } =
-        login::identity(tls_folder.as_deref(), user)?;
+        login::identity(tls_folder.as_deref(), user, needs_password)?;
     let mut total_timeout = timeout.unwrap_or(DEFAULT_TIMEOUT);
     if matches!(command, Command::Lock { .. } | Command::Elect { value: Some(_), .. }) {
         // The timeout limits how long to wait for the lock, not for the servers.
@@ -345,7 +396,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let servers = servers::find(servers)?;
     let options = Options { cluster: name, timeout: total_timeout, tls, credentials };
     let mut requester = log_in(servers, options, fallback).await?;
-    requester.trace = trace;
+    if command.can_trace() {
+        requester.trace = trace;
+    }
 
     // If the login has used up the time, even an open-ended command fails now.
     if command.is_open_ended() && requester.cluster.time_left() != Some(Duration::ZERO) {
@@ -355,7 +408,13 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     // The status explains itself.
     let needs_explanation = !matches!(command, Command::Status { .. });
     let work = Box::pin(run_command(&requester, command, consistency, timeout));
-    if needs_explanation { explain_failure(&requester, work).await } else { work.await }
+    let result =
+        if needs_explanation { explain_failure(&requester, work).await } else { work.await };
+    let was_executed = matches!(result, Ok(()) | Err(Failure::No(_)));
+    if was_executed && requester.trace.is_some() && !requester.has_traced.get() {
+        eprintln!("{UNUSED_TRACE_WARNING}");
+    }
+    result
 }
 
 /// Runs a command, and looks for a better explanation if the cluster cannot execute it.

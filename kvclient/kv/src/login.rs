@@ -25,8 +25,12 @@ fn env_var(name: &str) -> Option<String> {
 }
 
 /// Returns the TLS configuration and the credentials. A user whose certificate is in `folder` needs
-/// no password.
-pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Identity, Failure> {
+/// no password, unless the command does.
+pub(crate) fn identity(
+    folder: Option<&Path>,
+    user: Option<String>,
+    needs_password: bool,
+) -> Result<Identity, Failure> {
     // `--user` takes precedence over a token, and a token over `KV_USER`.
     let token = if user.is_none() { env_var("KV_TOKEN") } else { None };
     let user = user.or_else(|| env_var("KV_USER"));
@@ -38,7 +42,7 @@ pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Id
     if let Some(token) = token {
         credentials = Some(Credentials::Token(Secret(token.trim().to_owned())));
     } else if let Some(user) = &user {
-        if password.is_none() && has_certificate(folder, user) {
+        if !needs_password && password.is_none() && has_certificate(folder, user) {
             certificate = Some(user);
         } else {
             credentials = Some(password_credentials(user, password.as_deref())?);
@@ -51,8 +55,8 @@ pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Id
         && folder.join("ca.pem").exists()
     {
         return Err(Failure::Usage(format!(
-            "cannot connect: {} has no kv.pem with its key. Log in with --user, or create a \
-             certificate with `kv tls init`",
+            "cannot connect: {} has no kv.pem with its key. Log in with --user, or run `kv tls \
+             client DIR kv` where the CA's key is, and copy both files here",
             folder.display()
         )));
     }

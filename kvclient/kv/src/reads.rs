@@ -4,11 +4,17 @@ use crate::Failure;
 use crate::requester::Requester;
 use kv_cluster::protocol::{Consistency, NodeError, Pairs, ReadInfo};
 use kv_cluster::{HiddenPairs, NodeClient};
-use kv_store::{Bytes, Done, Keys, Read, ReadResult, Revision};
+use kv_store::{Bytes, Command, Done, Keys, Operation, Read, ReadResult, Revision, Txn};
 use labrpc::context;
 
 /// Maximum number of keys per response. Servers return fewer if the values are large.
 const PAGE_SIZE: u32 = 10_000;
+
+/// Returns a request that needs no permission. A read of an arbitrary key would appear in the audit
+/// log as the user's attempt to read it.
+pub(crate) fn empty_transaction() -> Command {
+    Command::Do(Operation::Txn(Txn::default()))
+}
 
 impl Requester {
     /// Returns the value of a key, if it exists.
@@ -82,16 +88,15 @@ impl Requester {
 
     /// Returns whether the cluster runs the store, which accepts arbitrary bytes.
     pub(crate) async fn runs_store(&self) -> Result<bool, Failure> {
-        let probe = Read { only_count: true, ..Read::of(Keys::One((&[0]).into())) };
-        let find = async |node: &NodeClient| {
-            Ok(match node.find(context(), probe.clone(), Consistency::Strong).await? {
+        let probe = async |node: &NodeClient| {
+            Ok(match node.execute(context(), empty_transaction()).await? {
                 // Only the store has permissions.
                 Ok(_) | Err(NodeError::Auth(_)) => Ok(true),
                 Err(NodeError::Invalid(_)) => Ok(false),
                 Err(error) => Err(error),
             })
         };
-        Ok(self.ask_if_supported(find).await? == Some(true))
+        Ok(self.ask_if_supported(probe).await? == Some(true))
     }
 }
 

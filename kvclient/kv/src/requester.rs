@@ -17,6 +17,8 @@ pub(crate) struct Requester {
     pub(crate) store: StoreClient,
     /// The directory for the trace, if one is written.
     pub(crate) trace: Option<PathBuf>,
+    /// Whether an operation has been traced.
+    pub(crate) has_traced: Cell<bool>,
     /// Whether a failure must be reported at once, because a lease is then about to expire.
     pub(crate) holds_lease: Cell<bool>,
 }
@@ -40,7 +42,12 @@ impl Requester {
             notify: |message| eprintln!("{message}"),
             ..StoreClient::new(servers, options)
         };
-        Requester { store, trace: None, holds_lease: Cell::new(false) }
+        Requester {
+            store,
+            trace: None,
+            has_traced: Cell::new(false),
+            holds_lease: Cell::new(false),
+        }
     }
 
     /// Returns a requester with the same servers, login and deadline.
@@ -53,11 +60,11 @@ impl Requester {
 
     /// Returns whether a majority of the servers is available. If not, a stale read may miss
     /// committed writes.
-    pub(crate) async fn has_majority(&self) -> bool {
+    pub(crate) async fn has_majority(&self, readable_prefix: &[u8]) -> bool {
         // Read an arbitrary key. A majority must confirm the read, even if it ends in a denial.
-        let strong_read = async |node: &NodeClient| {
-            node.read(context(), "any".to_owned(), Consistency::Strong).await
-        };
+        let key = format!("{}any", String::from_utf8_lossy(readable_prefix));
+        let strong_read =
+            async |node: &NodeClient| node.read(context(), key.clone(), Consistency::Strong).await;
         let response = timeout(ELECTION_TIMEOUT, self.cluster.request(strong_read)).await;
         let Ok(Ok(result)) = response else { return false };
         matches!(result, Ok(_) | Err(NodeError::Auth(_)))
@@ -99,6 +106,7 @@ impl Requester {
         let write = async {
             match &self.trace {
                 Some(folder) => {
+                    self.has_traced.set(true);
                     self.cluster.operate_traced(call.clone(), self.timeouts(), folder).await
                 }
                 None => {
@@ -126,6 +134,7 @@ impl Requester {
         let (Some(folder), Ok(key)) = (&self.trace, std::str::from_utf8(key)) else {
             return Ok(None);
         };
+        self.has_traced.set(true);
         let call = KvCall::Get { key: key.to_owned() };
         let is_exact =
             |value: &str| !value.is_empty() && !value.contains(char::REPLACEMENT_CHARACTER);

@@ -36,6 +36,14 @@ pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Fail
         })
     };
     if addresses.iter().all(is_refused) {
+        if local_certificates(None).is_some() {
+            // `kvserver dev` would start another cluster in this server's directory.
+            return Err(Failure::Cluster(format!(
+                "cannot connect to this directory's server at {}. Check that it is running, or \
+                 specify another one with --servers and --tls",
+                addresses.join(", ")
+            )));
+        }
         let start_command =
             if env::var_os("CARGO").is_some() { "cargo kvserver dev" } else { "kvserver dev" };
         return Err(Failure::Cluster(format!(

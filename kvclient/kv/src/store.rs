@@ -2,6 +2,7 @@
 
 use crate::Failure;
 use crate::bytes::{bytes_parser, quoted};
+use crate::reads::empty_transaction;
 use crate::requester::Requester;
 use crate::show::{escape_line, print, print_json};
 use clap::Args;
@@ -87,9 +88,9 @@ pub(crate) async fn compact(
     let revision = match before {
         Some(revision) => revision,
         None => {
-            // Any read reports the current revision.
-            let read = Read::of(Keys::One(b"-".as_slice().into()));
-            requester.find(&read, Consistency::Strong).await?.revision
+            let probe =
+                async |node: &NodeClient| node.execute(context(), empty_transaction()).await;
+            requester.ask(probe).await??.revision
         }
     };
 

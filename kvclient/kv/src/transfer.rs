@@ -39,7 +39,7 @@ pub(crate) async fn export(
     })?;
     let may_miss_writes = selection.revision.is_none()
         && selection.consistency == Consistency::Stale
-        && !requester.has_majority().await;
+        && !requester.has_majority(selection.prefix).await;
     if may_miss_writes && !is_stdout(path) && path.is_file() {
         let path = path.display();
         return Err(Failure::Usage(format!(

@@ -198,10 +198,8 @@ pub(crate) async fn user(requester: &Requester, command: UserCommand) -> Result<
 
 async fn set_password(requester: &Requester, user: String) -> Result<(), Failure> {
     let overview = overview(requester).await?;
-    if overview.users.get(&user).is_some_and(|existing| !existing.password) {
-        let reason = "cannot set a password: this user logs in only with a certificate. Delete the \
-                      user and add it again";
-        return Err(Failure::Usage(reason.to_owned()));
+    if let Some(reason) = overview.password_refusal(&user) {
+        return Err(Failure::Usage(reason));
     }
     let password = requester.wait_for_input(|| new_password(&user))?;
     send(requester, AuthRequest::SetPassword(user, password)).await
@@ -217,8 +215,11 @@ async fn add_user(
     // overview grows with the number of users, so fetch it only if there is a role to check.
     if !roles.is_empty() {
         let overview = overview(requester).await?;
+        // A user without the role `root` sees only their own roles, and is denied below.
+        let is_complete =
+            !overview.enabled || overview.users.values().any(|user| user.roles.contains(ROOT));
         for role in &roles {
-            if role != ROOT && !overview.roles.contains_key(role) {
+            if is_complete && role != ROOT && !overview.roles.contains_key(role) {
                 let role = quoted(role.as_bytes());
                 return Err(Failure::Usage(format!("{role}: {}", AuthError::RoleNotFound)));
             }

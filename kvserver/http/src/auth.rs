@@ -106,12 +106,9 @@ pub(crate) async fn set_password(
     // Like etcd, the store silently ignores the password of a user who has none.
     let response = app.await_response(app.node.auth(context(), AuthRequest::Overview)).await??;
     if let AuthResponse::Overview(overview) = response
-        && overview.users.get(&user).is_some_and(|existing| !existing.password)
+        && let Some(reason) = overview.password_refusal(&user)
     {
-        return Err(ApiError::bad_request(
-            "cannot set a password: this user logs in only with a certificate. Delete the user and \
-             add it again",
-        ));
+        return Err(ApiError::bad_request(reason));
     }
     send(&app, AuthRequest::SetPassword(user, password)).await
 }

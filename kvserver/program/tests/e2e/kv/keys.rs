@@ -145,3 +145,19 @@ pub(crate) fn load_writes_results_and_history(cluster: &mut Cluster) {
         "{stderr}"
     );
 }
+
+pub(crate) fn unused_options_are_reported(cluster: &mut Cluster) {
+    for (line, code, is_reported) in [
+        ("--trace . put a 1", 0, false),
+        ("--trace . get a --consistency stale", 0, true),
+        ("--trace . delete a --prefix", 0, true),
+        ("--trace . txn {}", 0, true),
+        ("--consistency stale list", 0, false),
+        ("--consistency stale lease list", 0, true),
+        ("--consistency leader load --operations 1", 2, true),
+    ] {
+        let words: Vec<&str> = line.split(' ').collect();
+        let (actual, _, error) = cluster.kv(&words, "");
+        assert_eq!((actual, error.contains(words[0])), (code, is_reported), "{line}: {error}");
+    }
+}

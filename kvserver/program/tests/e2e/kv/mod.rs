@@ -58,6 +58,7 @@ fn reads_and_writes() {
             keys::consecutive_writes_use_one_session,
             keys::keys_are_written_read_and_listed,
             keys::a_transaction_checks_its_conditions_first,
+            keys::unused_options_are_reported,
             keys::load_writes_results_and_history,
             lost_response::retried_import_does_not_undo_newer_writes,
             lost_response::a_write_needs_one_response_after_the_handshake,
