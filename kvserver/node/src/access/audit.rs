@@ -6,12 +6,36 @@
 //!
 //! Invariant: keys appear, but values, passwords, hashes and tokens never do.
 
-use kv_cluster::auth::{Channel, Client, describe_keys};
+use kv_cluster::auth::{AuthRequest, Channel, Client, describe_keys};
+use kv_cluster::json::format_lease_id;
 use kv_cluster::protocol::{NodeError, StoreResult};
 use kv_store::auth::{Access, AuthChange, AuthError, Caller};
 use kv_store::{Answer, Command, Done, Keys, Operation, Requirement};
 use kvclient::protocol::{KvCall, KvOutcome};
 use std::borrow::Cow;
+
+/// The result of a request that may or may not have been executed.
+const UNKNOWN: &str = "the outcome is unknown";
+
+/// A request that is about to be authorized.
+#[derive(Clone, Copy)]
+pub(crate) struct Attempt<'a> {
+    pub(super) requirement: Requirement<'a>,
+    /// The action to record for a denial, if the requirement does not show it.
+    pub(super) action: Option<&'a str>,
+}
+
+impl<'a> Attempt<'a> {
+    pub(crate) fn new(action: &'a str, requirement: Requirement<'a>) -> Self {
+        Attempt { requirement, action: Some(action) }
+    }
+}
+
+impl<'a> From<Requirement<'a>> for Attempt<'a> {
+    fn from(requirement: Requirement<'a>) -> Self {
+        Attempt { requirement, action: None }
+    }
+}
 
 /// Writes one line of the audit log.
 fn write_line(client: &Client, user: &str, action: &str, result: &str) {
@@ -44,33 +68,22 @@ fn without_advice(error: &impl ToString) -> String {
 }
 
 /// Records the result of an administrative request.
-pub(super) fn record<T>(
+pub(crate) fn record<T>(
     client: &Client,
     caller: &Caller,
     action: &str,
-    result: &Result<T, NodeError>,
+    result: &Result<T, impl ToString>,
 ) {
-    match result {
-        Ok(_) => write_line(client, &caller_name(client, caller), action, "ok"),
-        // The change is still in progress. The client repeats the request until it is complete, and
-        // only that last attempt is recorded.
-        Err(NodeError::UnderWay) => {}
-        Err(error) => {
-            write_line(client, &caller_name(client, caller), action, &without_advice(error))
-        }
-    }
+    let result = match result {
+        Ok(_) => "ok".to_owned(),
+        Err(error) => without_advice(error),
+    };
+    write_line(client, &caller_name(client, caller), action, &result);
 }
 
-/// Runs an administrative request, and records it even if the client hangs up.
-pub(super) async fn run_and_record<T>(
-    client: &Client,
-    caller: &Caller,
-    action: &str,
-    request: impl Future<Output = Result<T, NodeError>>,
-) -> Result<T, NodeError> {
-    let result = record_if_cancelled(client, caller, Some(action), request).await;
-    record(client, caller, action, &result);
-    result
+/// Records a change that has not completed, and may do so without another request.
+pub(super) fn record_pending(client: &Client, caller: &Caller, action: &str) {
+    write_line(client, &caller_name(client, caller), action, "pending");
 }
 
 /// Runs `request` and returns its result, which the caller must record.
@@ -101,7 +114,7 @@ impl Drop for CancellationGuard<'_> {
     fn drop(&mut self) {
         if let Some(action) = self.action {
             let user = caller_name(self.client, self.caller);
-            write_line(self.client, &user, action, &without_advice(&NodeError::Unknown));
+            write_line(self.client, &user, action, UNKNOWN);
         }
     }
 }
@@ -124,19 +137,12 @@ pub(super) fn record_former_member(client: &Client) {
 pub(super) fn record_denial(
     client: &Client,
     caller: &Caller,
-    requirement: Requirement<'_>,
+    attempt: Attempt<'_>,
     error: AuthError,
 ) {
-    let action = match requirement {
-        Requirement::Keys(Access::Read, keys) => format!("read {}", describe_range(keys)),
-        Requirement::Keys(_, keys) => format!("write {}", describe_range(keys)),
-        Requirement::Operation(operation) => operation_actions(operation, None).join(", "),
-        Requirement::Command(command) => describe_command(command),
-        Requirement::Leases(..) | Requirement::AllLeases => "access leases".to_owned(),
-        Requirement::Login => "send a request".to_owned(),
-        Requirement::Root | Requirement::RootOrUser(_) | Requirement::RootOrRole(_) => {
-            "administer".to_owned()
-        }
+    let action = match attempt.action {
+        Some(action) => action.to_owned(),
+        None => describe_requirement(attempt.requirement),
     };
     write_line(client, &caller_name(client, caller), &action, &without_advice(&error));
 }
@@ -153,7 +159,7 @@ pub(super) fn record_outcome(
         Ok(KvOutcome::Swapped { swapped: false }) => return,
         // The key/value protocol has no error for a denial, and reports it as a failure.
         Ok(KvOutcome::Failed {}) => without_advice(&AuthError::PermissionDenied),
-        Ok(KvOutcome::Unknown {}) => without_advice(&NodeError::Unknown),
+        Ok(KvOutcome::Unknown {}) | Err(NodeError::Unknown) => UNKNOWN.to_owned(),
         Ok(_) => "ok".to_owned(),
         Err(error) => without_advice(error),
     };
@@ -161,7 +167,7 @@ pub(super) fn record_outcome(
 }
 
 /// Records the result of a command, unless it succeeded and only read.
-pub(super) fn record_command(
+pub(crate) fn record_command(
     client: &Client,
     caller: &Caller,
     command: &Command,
@@ -170,11 +176,36 @@ pub(super) fn record_command(
     let (done, result_text) = match result {
         Ok(Ok(answer)) => (Some(&answer.done), format!("ok at revision {}", answer.revision)),
         Ok(Err(error)) => (None, without_advice(error)),
+        Err(NodeError::Unknown) => (None, UNKNOWN.to_owned()),
         Err(error) => (None, without_advice(error)),
     };
     let actions = command_actions(command, done);
     if !actions.is_empty() {
         write_line(client, &caller_name(client, caller), &actions.join(", "), &result_text);
+    }
+}
+
+/// Describes a request by what it needs.
+fn describe_requirement(requirement: Requirement<'_>) -> String {
+    let verb = |access| match access {
+        Access::Read => "read",
+        Access::Write => "write",
+        Access::ReadWrite => "read and write",
+    };
+    match requirement {
+        Requirement::Keys(access, keys) => format!("{} {}", verb(access), describe_range(keys)),
+        Requirement::Operation(operation) => operation_actions(operation, None).join(", "),
+        Requirement::Command(command) => describe_command(command),
+        Requirement::Leases(access, leases) => {
+            let verb = if access == Access::Read { "read" } else { "renew" };
+            let ids: Vec<String> = leases.iter().copied().map(format_lease_id).collect();
+            format!("{verb} lease {}", ids.join(", "))
+        }
+        Requirement::AllLeases => "list leases".to_owned(),
+        Requirement::Login => "send a request".to_owned(),
+        Requirement::Root => "administer".to_owned(),
+        Requirement::RootOrUser(user) => format!("read user {user}"),
+        Requirement::RootOrRole(role) => format!("read role {role}"),
     }
 }
 
@@ -186,10 +217,13 @@ fn describe_range(keys: &Keys) -> String {
     parts.collect::<Vec<_>>().join(" ")
 }
 
-/// Describes a call of the key/value protocol. Returns `None` for a get, which is not recorded.
+/// Describes a call of the key/value protocol. Returns `None` if it cannot change anything.
 pub(super) fn describe_call(call: &KvCall) -> Option<String> {
     let verb = match call {
         KvCall::Get { .. } => return None,
+        _ if call.key().is_empty() => return None,
+        // In this protocol, an empty value deletes the key.
+        KvCall::Put { value, .. } | KvCall::Cas { to: value, .. } if value.is_empty() => "delete",
         KvCall::Put { .. } | KvCall::Cas { .. } => "put",
         KvCall::Append { .. } => "append to",
         KvCall::Delete { .. } => "delete",
@@ -200,15 +234,26 @@ pub(super) fn describe_call(call: &KvCall) -> Option<String> {
 /// Lists the actions of an operation.
 ///
 /// If its result `done` is known, these are the writes that were executed, so the list is empty if
-/// it only read. Otherwise they are all reads and writes, from both branches of a transaction.
+/// it only read. Otherwise they are everything that needs a permission, including the conditions
+/// and both branches of a transaction.
 fn operation_actions(operation: &Operation, done: Option<&Done>) -> Vec<String> {
     match (operation, done) {
         (Operation::Read(_), Some(_)) => Vec::new(),
         (Operation::Read(read), None) => vec![format!("read {}", describe_range(&read.keys))],
         (Operation::Put(put), _) => {
-            vec![format!("put {}", describe_range(&Keys::One(put.key.clone())))]
+            let verb = if put.previous && done.is_none() { "read and put" } else { "put" };
+            let mut action = format!("{verb} {}", describe_range(&Keys::One(put.key.clone())));
+            if let Some(lease) = put.lease
+                && lease != 0
+            {
+                action += &format!(" with lease {}", format_lease_id(lease));
+            }
+            vec![action]
         }
-        (Operation::Delete(delete), _) => vec![format!("delete {}", describe_range(&delete.keys))],
+        (Operation::Delete(delete), _) => {
+            let verb = if delete.previous && done.is_none() { "read and delete" } else { "delete" };
+            vec![format!("{verb} {}", describe_range(&delete.keys))]
+        }
         (Operation::Txn(txn), Some(Done::Txn(succeeded, answers))) => {
             let branch = if *succeeded { &txn.success } else { &txn.failure };
             let mut actions = Vec::new();
@@ -218,8 +263,17 @@ fn operation_actions(operation: &Operation, done: Option<&Done>) -> Vec<String> 
             actions
         }
         (Operation::Txn(txn), _) => {
-            let both_branches = txn.success.iter().chain(&txn.failure);
-            both_branches.flat_map(|operation| operation_actions(operation, None)).collect()
+            let mut actions = Vec::new();
+            for compare in &txn.compare {
+                actions.push(format!("compare {}", describe_range(&compare.keys)));
+            }
+            for operation in txn.success.iter().chain(&txn.failure) {
+                actions.extend(operation_actions(operation, None));
+            }
+            if actions.is_empty() {
+                actions.push("run an empty transaction".to_owned());
+            }
+            actions
         }
     }
 }
@@ -237,16 +291,31 @@ fn command_actions(command: &Command, done: Option<&Done>) -> Vec<String> {
         }
         Command::Compact(revision) => format!("compact to revision {revision}"),
         Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } => {
-            format!("grant lease {lease:x}")
+            format!("grant lease {}", format_lease_id(*lease))
         }
-        Command::Revoke(lease) => format!("revoke lease {lease:x}"),
+        Command::Revoke(lease) => format!("revoke lease {}", format_lease_id(*lease)),
+        Command::SetMetadata { .. } if matches!(done, Some(Done::Txn(false, _))) => {
+            return Vec::new();
+        }
         Command::SetMetadata { name, .. } => format!("update {name}"),
         Command::Auth(change) => describe_change(change),
     };
     vec![action]
 }
 
-pub(super) fn describe_change(change: &AuthChange) -> String {
+pub(super) fn describe_auth_request(request: &AuthRequest) -> String {
+    match request {
+        AuthRequest::WhoAmI => "check the login".to_owned(),
+        AuthRequest::Login => "create a login token".to_owned(),
+        AuthRequest::Overview => "list users and roles".to_owned(),
+        AuthRequest::Enable => "enable authentication".to_owned(),
+        AuthRequest::AddUser(user, _) => format!("add user {user}"),
+        AuthRequest::SetPassword(user, _) => format!("set the password of user {user}"),
+        AuthRequest::Change(change) => describe_change(change),
+    }
+}
+
+fn describe_change(change: &AuthChange) -> String {
     match change {
         AuthChange::Enable { .. } => "enable authentication".to_owned(),
         AuthChange::Disable => "disable authentication".to_owned(),

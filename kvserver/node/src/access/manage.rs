@@ -1,7 +1,7 @@
 //! Handles a client's [`AuthRequest`]: a login, or a request that reads or changes users and roles.
 //! Changes go through the Raft log like any other write.
 
-use crate::access::audit;
+use crate::access::audit::{self, Attempt};
 use crate::access::session::Session;
 use crate::secrets;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials, Overview, UserInfo};
@@ -36,7 +36,8 @@ impl Session {
         if request != AuthRequest::WhoAmI {
             self.catch_up().await?;
         }
-        let caller = self.authorize(requirement).await?;
+        let action = audit::describe_auth_request(&request);
+        let caller = self.authorize(Attempt::new(&action, requirement)).await?;
 
         if let AuthRequest::AddUser(name, _)
         | AuthRequest::Change(
@@ -67,10 +68,9 @@ impl Session {
         };
 
         // Execute the change, and record it in the audit log.
-        let action = audit::describe_change(&change);
         let write = self.node.router.execute_as(&caller, Command::Auth(change));
         let write = async { self.normalize_auth_error(write.await).map(|_| AuthResponse::Done) };
-        audit::run_and_record(&self.client, &caller, &action, write).await
+        self.run_and_record(&caller, &action, write).await
     }
 
     fn who_am_i(&self, caller: &Caller) -> AuthResponse {

@@ -1,10 +1,10 @@
 //! Ends streams and waiting calls whose client has lost its access.
 
+use crate::access::audit::Attempt;
 use crate::access::session::Session;
 use crate::requests::engine::Backend;
 use kv_cluster::auth::Channel;
 use kv_cluster::protocol::NodeError;
-use kv_store::Requirement;
 use kv_store::auth::{Auth, Caller};
 use std::future::{pending, poll_fn};
 use std::pin::pin;
@@ -12,14 +12,14 @@ use std::task::Poll;
 
 impl Session {
     /// Runs `work` for as long as the client meets a requirement, and drops it otherwise.
-    pub(crate) async fn while_authorized<T, E: From<NodeError>>(
+    pub(crate) async fn while_authorized<'a, T, E: From<NodeError>>(
         &self,
-        requirement: Requirement<'_>,
+        attempt: impl Into<Attempt<'a>> + Copy,
         work: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         let mut work = pin!(work);
         loop {
-            let caller = self.authorize(requirement).await?;
+            let caller = self.authorize(attempt).await?;
             tokio::select! {
                 // The work must not take another step after a change.
                 biased;

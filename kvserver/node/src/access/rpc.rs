@@ -10,11 +10,12 @@
 //! Large futures are boxed, because every call takes the space of the largest one, and is copied
 //! several times.
 
-use crate::access::audit;
+use crate::access::audit::{self, Attempt};
 use crate::access::session::{LastRotation, Session, needs_range_permit};
 use crate::certificates::rotation::Rotation;
 use crate::replication::pacer::{LARGE_RESULT, STEP};
 use crate::replication::required_access;
+use crate::storage::cluster_files::format_servers;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
@@ -39,6 +40,10 @@ const MAX_CLIENT_IDS: usize = 4096;
 
 fn read_access(keys: &Keys) -> Requirement<'_> {
     Requirement::Keys(Access::Read, keys)
+}
+
+fn needs_root(action: &str) -> Attempt<'_> {
+    Attempt::new(action, Requirement::Root)
 }
 
 /// Whether a request to start or finish a rotation repeats an earlier one. `last` is the previous
@@ -71,8 +76,8 @@ impl Session {
         action: &str,
         request: impl Future<Output = Result<T, NodeError>>,
     ) -> Result<T, NodeError> {
-        let caller = self.authorize_latest(Requirement::Root).await?;
-        audit::run_and_record(&self.client, &caller, action, request).await
+        let caller = self.authorize_latest(needs_root(action)).await?;
+        self.run_and_record(&caller, action, request).await
     }
 
     /// Runs a request that starts or finishes the replacement of the certificate authority (CA).
@@ -86,12 +91,12 @@ impl Session {
         last: Option<LastRotation>,
         rotation: impl Future<Output = Result<RotationStatus, NodeError>>,
     ) -> Result<RotationStatus, NodeError> {
-        let caller = self.authorize_latest(Requirement::Root).await?;
+        let is_start = request == RotationRequest::Start;
+        let action = if is_start { "trust a new CA" } else { "finish replacing the CA" };
+        let caller = self.authorize_latest(needs_root(action)).await?;
         let state = self.node.issuer.latest_rotation().await?;
         let is_repeated = is_repetition(request, last.as_ref(), state.as_ref());
 
-        let is_start = request == RotationRequest::Start;
-        let action = if is_start { "trust a new CA" } else { "finish replacing the CA" };
         let audited_action = if is_repeated { None } else { Some(action) };
         let result =
             audit::record_if_cancelled(&self.client, &caller, audited_action, rotation).await;
@@ -150,7 +155,9 @@ impl NodeRpc for Session {
         let caller = self.authorize_write(requirement).await?;
         let action = self.describe_if_audited(|| audit::describe_call(&call));
         let call_to_retry = self.has_unused_credentials(&caller).then(|| call.clone());
-        let mut result = Box::pin(self.node.router.operate_as(&caller, call)).await;
+        let write = Box::pin(self.node.router.operate_as(&caller, call));
+        let mut result =
+            audit::record_if_cancelled(&self.client, &caller, action.as_deref(), write).await;
 
         // Turn a failure into a denial. The only other cause of a failure is an empty key.
         let has_failed =
@@ -318,13 +325,17 @@ impl NodeRpc for Session {
         loop {
             let may_retry = self.has_unused_credentials(&caller);
             let events =
-                Box::pin(self.node.router.events_as(caller, keys.clone(), from, within_ms)).await;
+                Box::pin(self.node.router.events_as(caller.clone(), keys.clone(), from, within_ms))
+                    .await;
             let is_denied = matches!(events, Ok(Err(CommandError::Auth(_))));
 
             // Authorize the client again if its credentials now count, or if its connection has
             // stopped admitting it during the wait.
             let needs_authorization = (is_denied && may_retry) || self.has_lost_channel();
             if !needs_authorization {
+                if let Ok(Err(CommandError::Auth(error))) = events {
+                    self.record_denial(&caller, read_access(&keys).into(), error);
+                }
                 return self.normalize_auth_error(events);
             }
             caller = self.authorize(read_access(&keys)).await?;
@@ -345,7 +356,8 @@ impl NodeRpc for Session {
         context: Context,
         lease: LeaseId,
     ) -> Result<Option<(i64, i64)>, NodeError> {
-        self.guard_read(Requirement::Login, Box::pin(self.node().remaining(context, lease))).await
+        let attempt = Attempt::new("read a lease's TTL", Requirement::Login);
+        self.guard_read(attempt, Box::pin(self.node().remaining(context, lease))).await
     }
 
     async fn leases(self, context: Context) -> Result<Vec<(LeaseId, i64)>, NodeError> {
@@ -355,13 +367,14 @@ impl NodeRpc for Session {
         let is_large = store.with_store(Store::lease_count) >= LARGE_RESULT;
         store.replica.pacer.next_turn_to_collect(is_large, &mut permit).await;
 
-        let leases =
-            self.guard_read(Requirement::Login, Box::pin(self.node().leases(context))).await?;
+        let action = "list leases";
+        let attempt = Attempt::new(action, Requirement::Login);
+        let leases = self.guard_read(attempt, Box::pin(self.node().leases(context))).await?;
 
         // Check the permissions in steps, so that other tasks can run in between.
         for batch in leases.chunks(STEP) {
             let ids: Vec<LeaseId> = batch.iter().map(|(id, _)| *id).collect();
-            self.authorize(Requirement::Leases(Access::Read, &ids)).await?;
+            self.authorize(Attempt::new(action, Requirement::Leases(Access::Read, &ids))).await?;
             store.replica.pacer.next_turn().await;
         }
         Ok(leases)
@@ -372,24 +385,29 @@ impl NodeRpc for Session {
         context: Context,
         next: Option<(u64, u64)>,
     ) -> Result<Option<BackupPart>, NodeError> {
+        let action = "back up the store";
+        let caller = self.authorize(needs_root(action)).await?;
         let part =
-            self.guard_read(Requirement::Root, Box::pin(self.node().backup(context, next))).await;
+            self.guard_read(needs_root(action), Box::pin(self.node().backup(context, next))).await;
 
         // Record a backup once, at the request for its first part.
         if next.is_none() {
-            let caller = self.authorize(Requirement::Root).await?;
-            audit::record(&self.client, &caller, "back up the store", &part);
+            audit::record(&self.client, &caller, action, &part);
         }
         part
     }
 
     async fn snapshot(self, context: Context) -> Result<Index, NodeError> {
-        self.authorize(Requirement::Root).await?;
+        self.authorize(needs_root("take a snapshot")).await?;
         Box::pin(self.node().snapshot(context)).await
     }
 
     async fn transfer(self, context: Context, to: Option<Server>) -> Result<Server, NodeError> {
-        self.as_root("transfer leadership", Box::pin(self.node().transfer(context, to))).await
+        let action = match to {
+            Some(server) => format!("transfer leadership to {server}"),
+            None => "transfer leadership".to_owned(),
+        };
+        self.as_root(&action, Box::pin(self.node().transfer(context, to))).await
     }
 
     async fn join(
@@ -400,13 +418,17 @@ impl NodeRpc for Session {
         replaces: Option<Server>,
     ) -> Result<(), NodeError> {
         let is_expected = address.as_ref().is_some_and(|address| self.is_expected(server, address));
-        let join = Box::pin(self.node().join(context, server, address, replaces));
-        let action = match replaces {
+        let mut action = match replaces {
             None => format!("add server {server}"),
             Some(old) => format!("replace server {old} with {server}"),
         };
+        if let Some(address) = &address {
+            action += &format!(" at {address}");
+        }
+        let join = Box::pin(self.node().join(context, server, address, replaces));
         if is_expected && replaces.is_none() {
-            return audit::run_and_record(&self.client, &Caller::Anonymous, &action, join).await;
+            let caller = Box::pin(self.identify()).await.unwrap_or(Caller::Anonymous);
+            return self.run_and_record(&caller, &action, join).await;
         }
 
         // A server with a certificate for an unused ID may add itself. Anything else needs `root`.
@@ -421,7 +443,7 @@ impl NodeRpc for Session {
             return self.as_root(&action, join).await;
         }
 
-        audit::run_and_record(&self.client, &Caller::Server, &action, join).await?;
+        self.run_and_record(&Caller::Server, &action, join).await?;
         admission.forget_applicants(|applicant| applicant == server);
         Ok(())
     }
@@ -432,18 +454,30 @@ impl NodeRpc for Session {
     }
 
     async fn may_stop(self, context: Context, server: Server) -> Result<Option<String>, NodeError> {
-        self.authorize(Requirement::Root).await?;
+        self.authorize(needs_root(&format!("ask to stop server {server}"))).await?;
         Box::pin(self.node().may_stop(context, server)).await
     }
 
     async fn bootstrap(self, context: Context, excluded: Vec<Server>) -> Result<(), NodeError> {
-        self.authorize(Requirement::Root).await?;
-        Box::pin(self.node().bootstrap(context, excluded)).await
+        let mut action = "create the cluster".to_owned();
+        if !excluded.is_empty() {
+            action += &format!(" without {}", format_servers(&excluded));
+        }
+        let caller = self.authorize(needs_root(&action)).await?;
+        let bootstrap = Box::pin(self.node().bootstrap(context, excluded));
+        self.run_and_record(&caller, &action, bootstrap).await
     }
 
     async fn finalize_upgrade(self, context: Context) -> Result<bool, NodeError> {
-        self.authorize(Requirement::Root).await?;
-        Box::pin(self.node().finalize_upgrade(context)).await
+        let action = "finalize the upgrade";
+        let caller = self.authorize(needs_root(action)).await?;
+        let upgrade = Box::pin(self.node().finalize_upgrade(context));
+        let result = audit::record_if_cancelled(&self.client, &caller, Some(action), upgrade).await;
+        match result {
+            Ok(false) | Err(NodeError::UnderWay) => self.record_pending(&caller, action),
+            _ => audit::record(&self.client, &caller, action, &result),
+        }
+        result
     }
 
     async fn join_token(self, context: Context, seconds: u64) -> Result<JoinToken, NodeError> {
@@ -459,7 +493,7 @@ impl NodeRpc for Session {
         let last = self.last_rotation.take();
         let rotation = Box::pin(self.node().rotation(context, request));
         let status = if request == RotationRequest::Status {
-            self.authorize(Requirement::Root).await?;
+            self.authorize(needs_root("check the replacement of the CA")).await?;
             rotation.await?
         } else {
             Box::pin(self.rotate(request, last, rotation)).await?
@@ -536,7 +570,9 @@ impl Handlers for Session {
         // machine can tell.
         let is_get = request.call.is_get();
         let requirement = if is_get { key_access } else { Requirement::Login };
-        let caller = match self.authorize_write(requirement).await {
+        let action = self.describe_if_audited(|| audit::describe_call(&request.call));
+        let attempt = Attempt { requirement, action: action.as_deref() };
+        let caller = match self.authorize_write(attempt).await {
             Ok(caller) => caller,
             Err(NodeError::NoLeader | NodeError::Removed) => {
                 return server.refuse(&request, None, KvRefusal::NoQuorum);
@@ -549,17 +585,24 @@ impl Handlers for Session {
 
         // The log allows everything once authentication is disabled, which may happen before this
         // write is executed. So replace a forbidden write with one that fails unless it is a retry.
-        let action = self.describe_if_audited(|| audit::describe_call(&request.call));
         let lacks_certificate = matches!(self.client.channel, Channel::NoCertificate);
         if lacks_certificate && self.permits(&caller, key_access).is_err() {
             request.call = KvCall::Delete { key: String::new() };
         }
 
         // Execute the request. Record a write that was executed, or may have been (`taken`).
-        let response = server.request_as(&caller, request).await;
+        let request = pin!(server.request_as(&caller, request));
+        let response =
+            audit::record_if_cancelled(&self.client, &caller, action.as_deref(), request).await;
         match (&response, action) {
             (Response::Done(outcome), Some(action)) => {
                 audit::record_outcome(&self.client, &caller, &action, Ok(outcome));
+            }
+            (Response::Done(KvOutcome::Failed {}), None) => {
+                // The permission for a get may have been revoked while it waited.
+                if let Err(error) = self.permits(&caller, key_access) {
+                    self.record_denial(&caller, key_access.into(), error);
+                }
             }
             (Response::Refused { taken: true, .. }, Some(action)) => {
                 audit::record_outcome(&self.client, &caller, &action, Err(&NodeError::Unknown));

@@ -8,7 +8,7 @@
 //! a request, `authorize` trusts that copy. Before refusing one, it catches up and checks again.
 //! `authorize_latest` and `authorize_write` may also catch up before they allow a request.
 
-use crate::access::audit;
+use crate::access::audit::{self, Attempt};
 use crate::access::logins::{Claim, Logins};
 use crate::api::node_service::NodeService;
 use crate::peers::address_book::Stage;
@@ -75,6 +75,8 @@ pub(crate) struct State {
     pub(super) reserved_op: Cell<Option<Op>>,
     /// The last request about the CA, if it succeeded.
     pub(super) last_rotation: Cell<Option<LastRotation>>,
+    /// The action that the audit log shows as pending, while the client repeats it.
+    pending_action: Cell<Option<String>>,
     /// Limits the ranges that the client's pipelined requests collect at a time.
     pub(super) range_permits: Semaphore,
 }
@@ -111,6 +113,7 @@ impl Sessions {
             client_ids: RefCell::default(),
             reserved_op: Cell::new(None),
             last_rotation: Cell::new(None),
+            pending_action: Cell::new(None),
             range_permits: Semaphore::new(MAX_RANGES),
         }))
     }
@@ -218,7 +221,7 @@ impl Session {
 
     /// Establishes who the client is: by its credentials if it has any and authentication is
     /// enabled, and otherwise by its connection.
-    async fn identify(&self) -> Result<Caller, AuthError> {
+    pub(super) async fn identify(&self) -> Result<Caller, AuthError> {
         let State { client, login, .. } = &**self;
         if client.credentials.is_some()
             && self.with_auth(|auth| auth.is_used() && !auth.enabled) == Some(true)
@@ -322,14 +325,15 @@ impl Session {
 
     /// Returns the caller if it meets a requirement. A refusal is always based on the latest state
     /// of the cluster.
-    pub(crate) async fn authorize(
+    pub(crate) async fn authorize<'a>(
         &self,
-        requirement: Requirement<'_>,
+        attempt: impl Into<Attempt<'a>>,
     ) -> Result<Caller, NodeError> {
+        let attempt = attempt.into();
         match self.known_caller() {
-            Some(caller) if self.permits(&caller, requirement).is_ok() => Ok(caller),
+            Some(caller) if self.permits(&caller, attempt.requirement).is_ok() => Ok(caller),
             // Boxed, because every request would otherwise carry its state.
-            _ => Box::pin(self.identify_and_authorize(requirement)).await,
+            _ => Box::pin(self.identify_and_authorize(attempt)).await,
         }
     }
 
@@ -354,10 +358,8 @@ impl Session {
 
     /// The slow path of [`authorize`](Self::authorize): identifies the client, and catches up with
     /// the leader before refusing it.
-    async fn identify_and_authorize(
-        &self,
-        requirement: Requirement<'_>,
-    ) -> Result<Caller, NodeError> {
+    async fn identify_and_authorize(&self, attempt: Attempt<'_>) -> Result<Caller, NodeError> {
+        let requirement = attempt.requirement;
         let version = self.with_auth(Auth::version);
         let mut identity = match self.identify().await {
             Ok(caller) if self.permits(&caller, requirement).is_ok() => return Ok(caller),
@@ -370,25 +372,54 @@ impl Session {
             identity = self.identify().await;
         }
 
-        let caller = identity.map_err(|error| self.deny(&Caller::Anonymous, requirement, error))?;
-        self.permits(&caller, requirement)
-            .map_err(|error| self.deny(&caller, requirement, error))?;
+        let caller = identity.map_err(|error| self.deny(&Caller::Anonymous, attempt, error))?;
+        self.permits(&caller, requirement).map_err(|error| self.deny(&caller, attempt, error))?;
         Ok(caller)
     }
 
-    /// Records a denial if the audit log includes them. Returns the error for the client.
-    fn deny(&self, caller: &Caller, requirement: Requirement<'_>, error: AuthError) -> NodeError {
-        if self.node.settings.audit {
-            audit::record_denial(&self.client, caller, requirement, error);
-        }
+    /// Records a denial, and returns the error for the client.
+    fn deny(&self, caller: &Caller, attempt: Attempt<'_>, error: AuthError) -> NodeError {
+        self.record_denial(caller, attempt, error);
         self.error_for_client(error)
+    }
+
+    /// Records a denial if the audit log includes them.
+    pub(crate) fn record_denial(&self, caller: &Caller, attempt: Attempt<'_>, error: AuthError) {
+        if self.node.settings.audit {
+            audit::record_denial(&self.client, caller, attempt, error);
+        }
+    }
+
+    /// Runs an administrative request, and records it even if the client hangs up.
+    pub(super) async fn run_and_record<T>(
+        &self,
+        caller: &Caller,
+        action: &str,
+        request: impl Future<Output = Result<T, NodeError>>,
+    ) -> Result<T, NodeError> {
+        let result = audit::record_if_cancelled(&self.client, caller, Some(action), request).await;
+        if matches!(result, Err(NodeError::UnderWay)) {
+            self.record_pending(caller, action);
+        } else {
+            self.pending_action.set(None);
+            audit::record(&self.client, caller, action, &result);
+        }
+        result
+    }
+
+    /// Records an incomplete change once, however often the client repeats its request.
+    pub(super) fn record_pending(&self, caller: &Caller, action: &str) {
+        let previous = self.pending_action.replace(Some(action.to_owned()));
+        if previous.as_deref() != Some(action) {
+            audit::record_pending(&self.client, caller, action);
+        }
     }
 
     /// Like [`authorize`](Self::authorize), for requests that are not checked again later: a
     /// success is also based on the latest state.
-    pub(crate) async fn authorize_latest(
+    pub(crate) async fn authorize_latest<'a>(
         &self,
-        requirement: Requirement<'_>,
+        attempt: impl Into<Attempt<'a>>,
     ) -> Result<Caller, NodeError> {
         // Only a user's rights depend on the users and roles, so a server need not wait for them.
         let acts_as_server = self.client.credentials.is_none()
@@ -396,15 +427,15 @@ impl Session {
         if !acts_as_server {
             self.catch_up_without_election().await?;
         }
-        self.authorize_write(requirement).await
+        self.authorize_write(attempt).await
     }
 
     /// Like [`authorize`](Self::authorize), for a request that waits for a leader. The log checks
     /// users again, but not whether the client [has lost its channel](Self::has_lost_channel), so a
     /// leader must confirm that first.
-    pub(super) async fn authorize_write(
+    pub(super) async fn authorize_write<'a>(
         &self,
-        requirement: Requirement<'_>,
+        attempt: impl Into<Attempt<'a>>,
     ) -> Result<Caller, NodeError> {
         match &self.client.channel {
             Channel::NoCertificate => Box::pin(self.catch_up()).await?,
@@ -413,21 +444,21 @@ impl Session {
             }
             _ => {}
         }
-        self.authorize(requirement).await
+        self.authorize(attempt).await
     }
 
     /// Runs a read. If users or roles change while it waits for the leader, it is authorized again.
     /// The caller pins `read`, which would otherwise take twice its space.
-    pub(super) async fn guard_read<T>(
+    pub(super) async fn guard_read<'a, T>(
         &self,
-        requirement: Requirement<'_>,
+        attempt: impl Into<Attempt<'a>> + Copy,
         read: impl Future<Output = Result<T, NodeError>> + Unpin,
     ) -> Result<T, NodeError> {
-        self.authorize(requirement).await?;
+        self.authorize(attempt).await?;
         let version = self.with_auth(Auth::version);
         let result = read.await;
         if self.with_auth(Auth::version) != version || self.is_former_member() {
-            self.authorize(requirement).await?;
+            self.authorize(attempt).await?;
         }
         result
     }

@@ -3,6 +3,7 @@
 //! Reads are answered from this server's store once it has caught up with the leader. Changes are
 //! converted to the [`AuthRequest`] of the native protocol, and handled by the client's session.
 
+use crate::access::audit::Attempt;
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{parse_keys, parse_permission, permission_message};
 use crate::etcd::exchange::{RequestStream, ResponseStream, run_cancellable, unary};
@@ -48,8 +49,13 @@ impl ServerContext {
             }
             // All other methods change users or roles.
             _ => {
-                self.authorize(Requirement::Root).await?;
-                let request = read_change(method, requests).await?;
+                let request = read_change(method, requests).await;
+                if request.is_err() {
+                    // A denial takes precedence. The session authorizes a valid request.
+                    let action = format!("call {method}");
+                    self.authorize(Attempt::new(&action, Requirement::Root)).await?;
+                }
+                let request = request?;
                 let write =
                     pin!(async { Ok(self.session.clone().auth(context(), request).await?) });
                 run_cancellable(responses, write).await?;
@@ -59,32 +65,33 @@ impl ServerContext {
     }
 
     async fn auth_status(&self) -> Result<AuthStatusResponse, Status> {
-        let (revision, enabled) = self.read_auth(Requirement::Root, Auth::version).await?;
+        let attempt = Attempt::new("call AuthStatus", Requirement::Root);
+        let (revision, enabled) = self.read_auth(attempt, Auth::version).await?;
         Ok(AuthStatusResponse { header: self.current_header(), enabled, authRevision: revision })
     }
 
     async fn list_users(&self) -> Result<AuthUsersResponse, Status> {
-        let users =
-            self.read_auth(Requirement::Root, |auth| auth.users.keys().cloned().collect()).await?;
+        let attempt = Attempt::new("list users", Requirement::Root);
+        let users = self.read_auth(attempt, |auth| auth.users.keys().cloned().collect()).await?;
         Ok(AuthUsersResponse { header: self.current_header(), users })
     }
 
     async fn list_roles(&self) -> Result<AuthRolesResponse, Status> {
-        let roles =
-            self.read_auth(Requirement::Root, |auth| auth.roles.keys().cloned().collect()).await?;
+        let attempt = Attempt::new("list roles", Requirement::Root);
+        let roles = self.read_auth(attempt, |auth| auth.roles.keys().cloned().collect()).await?;
         Ok(AuthRolesResponse { header: self.current_header(), roles })
     }
 
     async fn get_user(&self, name: &str) -> Result<AuthRolesResponse, Status> {
         let requirement = Requirement::RootOrUser(name);
-        let user = self.read_auth(requirement, |auth| auth.users.get(name).cloned()).await?;
+        let user = self.read_auth(requirement.into(), |auth| auth.users.get(name).cloned()).await?;
         let roles = user.ok_or(AuthError::UserNotFound)?.roles.into_iter().collect();
         Ok(AuthRolesResponse { header: self.current_header(), roles })
     }
 
     async fn get_role(&self, name: &str) -> Result<AuthRoleGetResponse, Status> {
         let requirement = Requirement::RootOrRole(name);
-        let role = self.read_auth(requirement, |auth| auth.roles.get(name).cloned()).await?;
+        let role = self.read_auth(requirement.into(), |auth| auth.roles.get(name).cloned()).await?;
         let perm = role.ok_or(AuthError::RoleNotFound)?.iter().map(permission_message).collect();
         Ok(AuthRoleGetResponse { header: self.current_header(), perm })
     }
@@ -92,11 +99,11 @@ impl ServerContext {
     /// Checks the requirement, and calls `read` with the latest users and roles.
     async fn read_auth<T>(
         &self,
-        requirement: Requirement<'_>,
+        attempt: Attempt<'_>,
         read: impl FnOnce(&Auth) -> T,
     ) -> Result<T, Status> {
         self.catch_up().await?;
-        self.authorize(requirement).await?;
+        self.authorize(attempt).await?;
         self.with_store(|store| read(store.auth()))
     }
 

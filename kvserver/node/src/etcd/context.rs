@@ -4,6 +4,7 @@
 //! [`Session`], which checks permissions, and convert errors to gRPC's [`Status`]. Sibling modules
 //! add the handlers themselves as further methods.
 
+use crate::access::audit::Attempt;
 use crate::access::session::Session;
 use crate::access::usage::{OpenCall, Usage};
 use crate::etcd::messages::ResponseHeader;
@@ -14,7 +15,7 @@ use kv_cluster::auth::Credentials;
 use kv_cluster::protocol::{Check, Consistency, Member, NodeRpc, NodeStatus};
 use kv_http::metrics::MethodMetrics;
 use kv_store::auth::Caller;
-use kv_store::{Answer, Command, CommandError, Operation, Read, Requirement, Revision, Store};
+use kv_store::{Answer, Command, CommandError, Operation, Read, Revision, Store};
 use labrpc::context;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
@@ -166,8 +167,11 @@ impl ServerContext {
         Ok(self.session.catch_up().await?)
     }
 
-    pub(crate) async fn authorize(&self, requirement: Requirement<'_>) -> Result<Caller, Status> {
-        Ok(self.session.authorize(requirement).await?)
+    pub(crate) async fn authorize<'a>(
+        &self,
+        attempt: impl Into<Attempt<'a>>,
+    ) -> Result<Caller, Status> {
+        Ok(self.session.authorize(attempt).await?)
     }
 
     /// Returns the context for one request. If its headers contain a token or a password, the

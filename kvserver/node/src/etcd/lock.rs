@@ -10,6 +10,7 @@
 //!
 //! Each waiter watches only the key just before its own, so a handover wakes one of them.
 
+use crate::access::audit;
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair_message;
 use crate::etcd::exchange::ResponseStream;
@@ -180,9 +181,15 @@ impl Candidate {
     /// Deletes the key. That uses the server's rights, because the caller may have lost its own.
     fn leave(&mut self) -> impl Future<Output = Result<Answer, Status>> + use<> {
         self.standing = Standing::Gone;
-        let router = self.ctx.session.node.router.clone();
+        let session = self.ctx.session.clone();
         let removal = Command::Do(delete_if_created(&self.position.key, self.position.rev));
-        async move { Ok(router.execute_as(&Caller::Server, removal).await??) }
+        async move {
+            let result = session.node.router.execute_as(&Caller::Server, removal.clone()).await;
+            if session.node.settings.audit {
+                audit::record_command(&session.client, &Caller::Server, &removal, &result);
+            }
+            Ok(result??)
+        }
     }
 }
 

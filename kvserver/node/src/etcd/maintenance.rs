@@ -1,5 +1,6 @@
 //! etcd's Maintenance service, apart from snapshots.
 
+use crate::access::audit::Attempt;
 use crate::etcd::context::ServerContext;
 use crate::etcd::encoded::off_thread;
 use crate::etcd::members::member_id;
@@ -58,7 +59,8 @@ impl ServerContext {
     /// NOSPACE is the only alarm. It clears automatically when space is available again.
     pub(crate) async fn alarm(&self, request: &AlarmRequest) -> Result<AlarmResponse, Status> {
         let is_get = request.action == GET;
-        self.authorize(if is_get { Requirement::Login } else { Requirement::Root }).await?;
+        let requirement = if is_get { Requirement::Login } else { Requirement::Root };
+        self.authorize(Attempt::new("call Alarm", requirement)).await?;
         if request.action == ACTIVATE {
             return Err(Status::unsupported(
                 "alarms cannot be changed by clients: the server raises NOSPACE while its disk is \

@@ -4,6 +4,7 @@
 //! exists only as an [announcement](crate::membership::announcements): an entry in the replicated
 //! state with its future ID and URLs. *Running* members are those in Raft's configuration.
 
+use crate::access::audit::{self, Attempt};
 use crate::etcd::context::ServerContext;
 use crate::etcd::messages::{
     Member, MemberAddRequest, MemberAddResponse, MemberIdRequest, MemberListRequest,
@@ -14,7 +15,7 @@ use crate::membership::announcements::{AddedMember, Announcements, MovedMember, 
 use crate::requests::metadata::Metadata;
 use futures::future::join_all;
 use kv_cluster::protocol::{self, NodeError, NodeRpc};
-use kv_store::Revision;
+use kv_store::{Requirement, Revision};
 use labrpc::context;
 use raftlab_types::Server;
 
@@ -114,12 +115,18 @@ impl ServerContext {
     }
 
     /// Applies `change` to the announcements and replicates the result, with the client's rights.
+    /// Records `action` in the audit log.
     async fn update_announcements<T>(
         &self,
+        action: &str,
         change: impl Fn(&mut Announcements) -> Result<T, Status>,
     ) -> Result<T, Status> {
+        let caller = self.authorize(Attempt::new(action, Requirement::Root)).await?;
         let execute = async |command| self.session.clone().execute(context(), command).await;
-        Announcements::update(self.replica()?, execute, change).await
+        let result = Announcements::update(self.replica()?, execute, change).await;
+        let outcome = result.as_ref().map_err(|error| &error.text);
+        audit::record(&self.session.client, &caller, action, &outcome);
+        result
     }
 
     /// Announces a new member. It enters Raft's configuration only when it starts and asks to join.
@@ -137,7 +144,8 @@ impl ServerContext {
             announcements.added.insert(id, added.clone());
             Ok::<_, Status>(id)
         };
-        let server = self.update_announcements(add).await?;
+        let action = format!("announce a member at {}", added.urls.join(", "));
+        let server = self.update_announcements(&action, add).await?;
         let MembersResponse { header, members } = self.members_after_change().await;
         Ok(MemberAddResponse { header, member: Some(unstarted_member((server, added))), members })
     }
@@ -162,7 +170,8 @@ impl ServerContext {
             check_urls(&request.peerURLs, Some(server), &running_members, announcements)
         };
 
-        self.update_announcements(update).await?;
+        let action = format!("move server {server} to {}", request.peerURLs.join(", "));
+        self.update_announcements(&action, update).await?;
         Ok(self.members_after_change().await)
     }
 

@@ -4,7 +4,7 @@
 //! a stream must move to another server, and `dispatch` selects the handler by the method's name.
 //! `ROUTES` maps the paths of the JSON gateway to these names.
 
-use crate::access::audit;
+use crate::access::audit::{self, Attempt};
 use crate::etcd::classify::{carries_many_requests, only_reads, request_kind};
 use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::{RequestStream, ResponseStream, unary, unary_uncancellable};
@@ -192,17 +192,6 @@ fn method_requirement(
     }
 }
 
-/// Returns the audit log's description of an administrative method that only etcd's protocol has.
-/// The other methods use a call of the native protocol, which is recorded there.
-fn audited_action(method: &str) -> Option<&'static str> {
-    match method {
-        "Snapshot" => Some("back up the store"),
-        "MemberAdd" => Some("announce a member"),
-        "MemberUpdate" => Some("update a member's address"),
-        _ => None,
-    }
-}
-
 /// Runs one of the frequent methods, or passes the call on to [`dispatch_others`].
 async fn dispatch(
     ctx: &ServerContext,
@@ -240,7 +229,9 @@ async fn dispatch(
 async fn authorize_method(ctx: &ServerContext, service: &str, method: &str) -> Result<(), Status> {
     let requirement = method_requirement(service, method, ctx.session.lacks_certificate());
     let Some(requirement) = requirement else { return Ok(()) };
-    let caller = ctx.session.authorize(requirement).await.map_err(|error| match error {
+    let action = format!("call {method}");
+    let attempt = Attempt::new(&action, requirement);
+    ctx.session.authorize(attempt).await.map_err(|error| match error {
         // Clients log in again when they see this error.
         NodeError::Auth(AuthError::InvalidToken) => error.into(),
         // For these methods, etcd passes on its internal errors.
@@ -251,9 +242,6 @@ async fn authorize_method(ctx: &ServerContext, service: &str, method: &str) -> R
         }
         error => error.into(),
     })?;
-    if let Some(action) = audited_action(method) {
-        audit::record_start(&ctx.session.client, &caller, action);
-    }
     Ok(())
 }
 
@@ -309,9 +297,7 @@ async fn dispatch_others(
         ("etcdserverpb.Maintenance", "Hash") => call!(unary, hash),
         ("etcdserverpb.Maintenance", "HashKV") => call!(unary, hash_kv),
         ("etcdserverpb.Maintenance", "MoveLeader") => call!(unary_uncancellable, move_leader),
-        ("etcdserverpb.Maintenance", "Snapshot") => {
-            ctx.session.while_authorized(Requirement::Root, ctx.stream_snapshot(responses)).await
-        }
+        ("etcdserverpb.Maintenance", "Snapshot") => ctx.authorized_snapshot(responses).await,
         ("etcdserverpb.Maintenance", "Downgrade") => Err(Status::unsupported(
             "there is no etcd 3.4 format to downgrade to; restart the servers with their earlier \
              version, one at a time",
@@ -331,6 +317,14 @@ async fn dispatch_others(
 }
 
 impl ServerContext {
+    async fn authorized_snapshot(&self, responses: &mut impl ResponseStream) -> Result<(), Status> {
+        let action = "back up the store";
+        let attempt = Attempt::new(action, Requirement::Root);
+        let caller = self.authorize(attempt).await?;
+        audit::record_start(&self.session.client, &caller, action);
+        self.session.while_authorized(attempt, self.stream_snapshot(responses)).await
+    }
+
     /// Like a watch, the call is counted as soon as it has started.
     async fn authorized_observe(
         &self,

@@ -536,7 +536,9 @@ impl Stream<'_> {
 
         let state = Rc::new(GroupState {
             ids: RefCell::new([id].into()),
-            position: RefCell::new(Position::At(Watcher::new(keys, from).for_caller(caller))),
+            position: RefCell::new(Position::At(
+                Watcher::new(keys.clone(), from).for_caller(caller.clone()),
+            )),
         });
         let group_task = RunningGroup {
             ctx: self.ctx.clone(),
@@ -545,7 +547,7 @@ impl Stream<'_> {
             responses: self.responses.clone(),
             room: self.room.clone(),
         };
-        let task = self.tasks.spawn_local(group_task.run());
+        let task = self.tasks.spawn_local(group_task.run(caller, keys));
         let group = Rc::new(Group { key: group_key.clone(), state, task });
         self.groups.insert(group_key, group.clone());
         group
@@ -591,7 +593,7 @@ struct RunningGroup {
 
 impl RunningGroup {
     /// Forwards events, and asks for progress notifications while idle.
-    async fn run(self) {
+    async fn run(self, caller: Caller, keys: Keys) {
         // The server has been removed from the cluster, and will close the connection.
         let Ok(replica) = self.ctx.replica().cloned() else { return };
         let interval = self.ctx.session.node.settings.etcd_progress_interval;
@@ -604,7 +606,13 @@ impl RunningGroup {
                     let Position::At(mut watcher) = position else { return };
                     let batch = match self.forward(&mut watcher, &replica).await {
                         Ok(batch) => batch,
-                        Err(error) => return self.end(error).await,
+                        Err(error) => {
+                            if let WatchError::Store(CommandError::Auth(denial)) = error {
+                                let attempt = Requirement::Keys(Access::Read, &keys).into();
+                                self.ctx.session.record_denial(&caller, attempt, denial);
+                            }
+                            return self.end(error).await;
+                        }
                     };
                     self.state.position.replace(Position::At(watcher));
                     if self.create.progress_notify && matches!(batch, Batch::Handled) {

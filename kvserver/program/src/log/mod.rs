@@ -98,14 +98,15 @@ fn now() -> impl fmt::Display {
 }
 
 /// Starts logging with these settings.
-pub(crate) fn start(Settings { level, folder, json, audit }: &Settings) -> Result<Log, Failure> {
+pub(crate) fn start(Settings { level, folder, json, .. }: &Settings) -> Result<Log, Failure> {
     let level = *level;
     let file = folder.as_ref().map(LogFile::open).transpose()?;
 
     // The RPC library logs every call, which is only useful when debugging the library itself.
     let rpc_level = if level == LevelFilter::TRACE { level } else { level.min(LevelFilter::WARN) };
     let filter = Targets::new().with_default(level).with_target("tarpc", rpc_level);
-    let filter = filter.with_target("audit", if *audit { LevelFilter::INFO } else { level });
+    // The server decides what to audit, and no level hides that.
+    let filter = filter.with_target("audit", LevelFilter::INFO);
     let lines = LineLayer { file: file.as_ref().map(|file| file.writer.clone()), json: *json };
     let subscriber = tracing_subscriber::registry().with(lines.with_filter(filter));
     tracing::subscriber::set_global_default(subscriber).expect("no other subscriber has been set");

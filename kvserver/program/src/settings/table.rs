@@ -308,7 +308,12 @@ pub const SETTINGS: [Setting; 42] = [
         "Allow other machines to reach a server that has no certificates. Anyone who can reach its \
          ports can then read and change every key, and traffic is not encrypted",
     ),
-    setting("log.level", Kind::Level, "info", "Log level: off, error, warn, info, debug or trace"),
+    setting(
+        "log.level",
+        Kind::Level,
+        "info",
+        "Log level: off, error, warn, info, debug or trace. It does not affect the audit log",
+    ),
     setting(
         "log.audit",
         Kind::Switch,

@@ -1,5 +1,5 @@
 //! Walks through every route and call without a login, with too few rights, and with enough. Each
-//! attempt must be counted and timed once.
+//! attempt must be counted and timed once, and each refusal must be in the audit log.
 //!
 //! `KEY` stands for a key, `KEY64` for the same in base64. A refusal must be the same whether or
 //! not that key exists.
@@ -16,6 +16,7 @@ use kv_testing::{Cluster, RequestCounts, block_on, wait_until};
 use kvclient::Patience;
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome, Server};
+use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
@@ -263,6 +264,7 @@ impl AuthServer {
         ];
         let is_refusal = |response: &str| REFUSALS.iter().any(|text| response.contains(text));
         for (user, granted) in [("", Nothing), ("eve", Login), ("ann", Key), ("root", Root)] {
+            let old_lines = self.cluster.program(1).output_lines().len();
             let (response, counted) = self.count(|| send(user, "web/a"));
             let is_counted = required != Nothing || name == "auth/authenticate";
             assert_eq!(counted.len(), if is_counted { 2 } else { 0 }, "{name}: {counted:?}");
@@ -276,6 +278,12 @@ impl AuthServer {
             }
             assert!(is_refusal(&response), "{name} as {user:?}: {response}");
             assert!(counted[0].ends_with("denied"), "{name} as {user:?}: {counted:?}");
+            let records = self.cluster.program(1).output_lines()[old_lines..].join("\n");
+            let is_vague = ["administer", "action=\"\""].iter().any(|text| records.contains(text));
+            assert!(
+                records.contains(&format!("audit user=\"{user}")) && !is_vague,
+                "{name}: {records}"
+            );
             assert_eq!(response, send(user, "web/missing"), "{name} as {user:?}");
         }
         self.reset();
@@ -291,13 +299,99 @@ fn access_is_checked_on_every_interface() {
     let mut server = AuthServer::start();
     every_call_reports_an_invalid_token_as_etcd_does(&server);
     watch_ends_when_permission_or_password_changes(&server);
+    let lines = server.cluster.program(1).output_lines();
+    let is_ended_watch =
+        |line: &&String| line.contains("\"ann\"") && line.contains("read key 'web/a'");
+    assert!(lines.iter().filter(is_ended_watch).count() >= 3, "{lines:#?}");
+    audit_records_name_what_was_requested(&server);
     http_requests_are_counted_by_kind(&server);
     every_grpc_method_is_counted(&server);
+    every_method_gets_a_complete_response_over_http2(&server);
     every_request_needs_its_permission(&server);
     server.restart();
     old_password_retries_do_not_block_a_valid_login(&server);
     server.restart();
     failed_logins_are_throttled_per_user(&server);
+}
+
+fn audit_records_name_what_was_requested(server: &AuthServer) {
+    const DENIED: &str = "permission denied";
+    #[rustfmt::skip]
+    let rows = [
+        ("eve", "POST /txn", r#"{"if":[{"key":"a","value":"1"}],"then":[{"delete":{"key":"own"}}]}"#, "compare key 'a', delete key 'own'", DENIED),
+        ("eve", "POST /v3/kv/txn", r#"{"failure":[{"request_txn":{"compare":[{"key":"Yg=="}]}}]}"#, "compare key 'b'", DENIED),
+        ("eve", "POST /v3/kv/put", r#"{"key":"b3du","lease":7}"#, "put key 'own' with lease 7", DENIED),
+        ("eve", "POST /v3/kv/deleterange", r#"{"key":"Yg==","prev_kv":true}"#, "read and delete key 'b'", DENIED),
+        ("eve", "POST /leases/7", "", "renew lease 7", DENIED),
+        ("eve", "POST /v3/auth/user/grant", r#"{"user":"eve","role":"root"}"#, "grant role root to user eve", DENIED),
+        ("eve", "DELETE /cluster/leave/s1", "", "remove server s1", DENIED),
+        ("eve", "PUT /kv/own", "1", "put key 'own'", "ok"),
+        ("eve", "DELETE /kv/own", r#"{"if":"1"}"#, "delete key 'own'", "ok"),
+        ("root", "POST /v3/cluster/member/update", r#"{"ID":9,"peerURLs":["x"]}"#, "move server s9 to x", "etcdserver: member not found"),
+        ("eve", "kv backup -", "", "back up the store", DENIED),
+        ("eve", "kv compact", "", "compact to revision", DENIED),
+        ("eve", "kv user add bob --role ann --no-password", "", "add user bob", DENIED),
+        ("eve", "kv put own 1 --lease 7", "", "put key 'own' with lease 7", DENIED),
+        ("root", "kv cluster finalize-upgrade", "", "finalize the upgrade", "ok"),
+    ];
+    let program = server.cluster.program(1);
+    for (user, request, body, action, result) in rows {
+        let old_lines = program.output_lines().len();
+        if let Some(arguments) = request.strip_prefix("kv ") {
+            std::process::Command::new(kv_testing::program("kv"))
+                .arg(format!("--servers={}", server.cluster.address(1)))
+                .arg(format!("--user={user}:{user}-secret"))
+                .args(arguments.split(' '))
+                .output()
+                .expect("kv starts");
+        } else {
+            let address = if request.contains("/v3/") { server.etcd } else { server.http };
+            send(address, user, request, body);
+        }
+
+        let mut records = program.output_lines().split_off(old_lines);
+        records.retain(|line| line.contains(" audit "));
+        assert_eq!(records.len(), 1, "{request}: {records:?}");
+        for (name, value) in [("user", user), ("action", action), ("result", result)] {
+            assert!(records[0].contains(&format!("{name}=\"{value}")), "{request}: {records:?}");
+        }
+    }
+}
+
+#[test]
+fn no_log_level_hides_a_change_to_roles() {
+    let mut cluster = Cluster::new(1);
+    let http = cluster.http_address(1);
+    for (level, is_json) in [("warn", false), ("off", true)] {
+        let mut command = cluster.command(testkit::built_program("kvserver"), 1);
+        command.args(["--log-level", level, "--log-folder", level, "--storage-fsync=false"]);
+        command.args([format!("--api-listen={http}"), format!("--log-json={is_json}")]);
+        cluster.start_program(1, &mut command).wait_for_line("is listening on");
+        wait_until("there is a leader", || send(http, "", "GET /readyz", "").starts_with("200"));
+
+        send(http, "", &format!("PUT /auth/roles/{level}"), "");
+        let record = cluster.program(1).wait_for_line(&format!("add role {level}"));
+        wait_until("the record is in the file", || {
+            let files = fs::read_dir(cluster.folder().join(level).join("s1")).expect("it exists");
+            files
+                .flatten()
+                .any(|file| fs::read_to_string(file.path()).is_ok_and(|log| log.contains(&record)))
+        });
+    }
+}
+
+fn every_method_gets_a_complete_response_over_http2(server: &AuthServer) {
+    block_on(async {
+        let client = kv_testing::etcd::Client::connect(server.etcd).await;
+        for path in ["/version", "/health", "/livez", "/readyz", "/metrics", "/v3/watch", "/none"] {
+            let (status, _) = client.http(path, &[], "").await;
+            let head = client.http_with_method("HEAD", path, &[], "").await;
+            assert_eq!(head, (status, String::new()), "{path}");
+            for method in ["PUT", "DELETE", "OPTIONS"] {
+                assert_eq!(client.http_with_method(method, path, &[], "{}").await.0, 404);
+            }
+        }
+    });
 }
 
 fn http_requests_are_counted_by_kind(server: &AuthServer) {

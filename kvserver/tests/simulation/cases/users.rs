@@ -214,13 +214,14 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
         ("(anonymous)", "grant readwrite on key 'a' to role writer", "ok"),
         ("ann", "put key 'a'", "ok"),
         ("ann", "write key 'b'", "permission denied"),
-        ("ann", "administer", "permission denied"),
+        ("ann", "back up the store", "permission denied"),
+        ("ann", "transfer leadership", "permission denied"),
         ("ann", "log in", ""),
         ("(anonymous)", "write key 'a'", ""),
         ("(anonymous)", "read key 'd'", ""),
         ("root", "delete key 'a'", "ok at revision 3"),
         ("root", "back up the store", "started"),
-        ("root", "announce a member", "started"),
+        ("root", "announce a member at http://host4:7001", "ok"),
     ] {
         let fields =
             [format!("user={user:?}"), format!("action={action:?}"), format!("result=\"{result}")];

@@ -6,6 +6,7 @@
 
 use super::bolt::{Bucket, Writer};
 use super::users;
+use crate::access::audit::Attempt;
 use crate::etcd::MAX_SCANS;
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair_message;
@@ -251,7 +252,7 @@ impl ServerContext {
     /// permit while using it.
     pub(crate) async fn collect_history(&self) -> Result<(SemaphorePermit<'_>, History), Status> {
         let permit = self.reserve_history().await?;
-        self.authorize(Requirement::Root).await?;
+        self.authorize(Attempt::new("read the history", Requirement::Root)).await?;
 
         let snapshot = self.replica()?.with_log(|log| log.machine.as_mut().store.snapshot());
         let mut snapshot = snapshot.omit_long_histories();
