@@ -86,7 +86,9 @@ pub(crate) fn open(
             |socket: &Option<Socket>| socket.as_ref().is_some_and(|socket| socket.name == name);
         if name == plan.sockets.cluster.name {
             let address = cluster_address(&socket, &listen_address);
-            cluster = Some(address.map_err(|error| Failure::failed(format!("{name}: {error}")))?);
+            let address = address.map_err(|error| Failure::failed(format!("{name}: {error}")))?;
+            // Keep the socket until the others are open, so that none of them takes its address.
+            cluster = Some((address, socket));
         } else if is_named(&plan.sockets.etcd) {
             etcd = Some(socket);
         } else if is_named(&plan.sockets.health) {
@@ -102,7 +104,7 @@ pub(crate) fn open(
         }
     }
 
-    Ok(cluster.map(|cluster| Listeners {
+    Ok(cluster.map(|(cluster, _socket)| Listeners {
         cluster,
         http,
         health,

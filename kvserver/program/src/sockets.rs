@@ -9,7 +9,7 @@
 use crate::Failure;
 use kv_http::ListenAddress;
 use std::io::{self, ErrorKind};
-use std::net::{SocketAddr, SocketAddrV4, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -88,7 +88,7 @@ impl Socket {
         let mut last_warning = String::new();
         loop {
             let reason = match self.resolve() {
-                Ok(Resolved { addresses, warning }) => match TcpListener::bind(&addresses[..]) {
+                Ok(Resolved { addresses, warning }) => match bind(&addresses, TcpListener::bind) {
                     Ok(socket) => {
                         // For an IP address, it was logged with the warnings about the settings.
                         if self.listen_address.is_host_name()
@@ -121,6 +121,70 @@ impl Socket {
             }
             ErrorKind::AddrInUse if waited < PORT_IN_USE_TIMEOUT => Ok(reason),
             _ => Err(Failure::failed(reason)),
+        }
+    }
+}
+
+/// Opens the first address that this machine has; [`ListenAddress::watch_dns`] adds the others.
+/// Fails if any of them is in use, because some clients would reach the other process.
+fn bind<T>(addresses: &[SocketAddr], open: impl Fn(SocketAddr) -> io::Result<T>) -> io::Result<T> {
+    let mut sockets = Vec::new();
+    let mut errors = Vec::new();
+    for (index, address) in addresses.iter().enumerate() {
+        // A hosts file may list an address twice.
+        if addresses[..index].contains(address) {
+            continue;
+        }
+        match open(*address) {
+            Ok(socket) => sockets.push(socket),
+            Err(error) if error.kind() == ErrorKind::AddrInUse => return Err(error),
+            // `[::]` stands for all interfaces, also on a machine without IPv6.
+            Err(_) if address.ip() == Ipv6Addr::UNSPECIFIED => {
+                sockets.push(open((Ipv4Addr::UNSPECIFIED, address.port()).into())?);
+            }
+            Err(error) => errors.push(error),
+        }
+    }
+    if let Some(socket) = sockets.into_iter().next() {
+        return Ok(socket);
+    }
+
+    // A privileged port will never open. A missing address may, unlike a missing address family.
+    let decisive_error = errors.into_iter().min_by_key(|error| match error.kind() {
+        ErrorKind::PermissionDenied => 0,
+        ErrorKind::AddrNotAvailable => 1,
+        _ => 2,
+    });
+    Err(decisive_error.unwrap_or_else(|| ErrorKind::AddrNotAvailable.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ErrorKind::{AddrInUse, AddrNotAvailable, PermissionDenied, Unsupported};
+
+    #[test]
+    fn an_occupied_address_stops_the_start_but_a_missing_family_does_not() {
+        let [v4, v6, any_v4, any_v6] = ["127.0.0.1:1", "[::1]:1", "0.0.0.0:1", "[::]:1"]
+            .map(|text| text.parse::<SocketAddr>().expect("an address"));
+        for (addresses, v4_error, v6_error, expected) in [
+            (&[v6, v4][..], None, None, Ok(v6)),
+            (&[v6, v4], Some(AddrInUse), None, Err(AddrInUse)),
+            (&[v6, v4], None, Some(AddrInUse), Err(AddrInUse)),
+            (&[v4, v6], Some(AddrInUse), Some(AddrNotAvailable), Err(AddrInUse)),
+            (&[v6, v4], None, Some(AddrNotAvailable), Ok(v4)),
+            (&[v6, v4], None, Some(Unsupported), Ok(v4)),
+            (&[v4, v6], Some(AddrNotAvailable), Some(Unsupported), Err(AddrNotAvailable)),
+            (&[v4, v6], Some(PermissionDenied), Some(AddrNotAvailable), Err(PermissionDenied)),
+            (&[any_v6], None, Some(Unsupported), Ok(any_v4)),
+            (&[any_v6], None, Some(AddrInUse), Err(AddrInUse)),
+        ] {
+            let open = |address: SocketAddr| {
+                let error = if address.is_ipv4() { v4_error } else { v6_error };
+                error.map_or(Ok(address), |kind| Err(io::Error::from(kind)))
+            };
+            let result = bind(addresses, open).map_err(|error| error.kind());
+            assert_eq!(result, expected, "{addresses:?} {v4_error:?} {v6_error:?}");
         }
     }
 }
