@@ -106,7 +106,7 @@ impl Restart<'_> {
             replace_leader(requester).await?;
         }
 
-        execute(command).await.map_err(|error| Failure::Usage(error.to_string()))?;
+        execute(&command, self.timeout).await.map_err(|error| Failure::Usage(error.to_string()))?;
         self.wait_for_restart(&before).await
     }
 
@@ -171,14 +171,30 @@ impl Restart<'_> {
     }
 }
 
-async fn execute(command: Vec<String>) -> anyhow::Result<()> {
+/// Runs the user's command, and kills it after `timeout`. It stays in this process group, because
+/// `ssh` and `sudo` may need the terminal.
+async fn execute(command: &[String], timeout: Duration) -> anyhow::Result<()> {
     let command_line = command.join(" ");
-    let result =
-        tokio::task::spawn_blocking(move || Command::new(&command[0]).args(&command[1..]).status())
-            .await;
-    match result.unwrap_or_else(|panicked| Err(std::io::Error::other(panicked))) {
-        Ok(status) if status.success() => Ok(()),
-        Ok(status) => bail!("`{command_line}` failed ({status})"),
-        Err(error) => bail!("`{command_line}` did not start: {error}"),
+    let child = Command::new(&command[0]).args(&command[1..]).spawn();
+    let mut child = child.map_err(|error| anyhow!("`{command_line}` did not start: {error}"))?;
+
+    let start = Instant::now();
+    while start.elapsed() < timeout {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        match child.try_wait()? {
+            Some(status) if status.success() => return Ok(()),
+            Some(status) => bail!("`{command_line}` failed ({status})"),
+            None => {}
+        }
     }
+
+    let outcome = match child.kill() {
+        Ok(()) => "was killed".to_owned(),
+        Err(error) => format!("cannot be killed: {error}"),
+    };
+    bail!(
+        "`{command_line}` did not finish within {} (--timeout), and {outcome}. The restart may \
+         still be in progress",
+        humantime::format_duration(timeout)
+    )
 }

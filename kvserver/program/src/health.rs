@@ -6,7 +6,7 @@ use crate::settings::Settings;
 use kv_cluster::{Tls, server_name};
 use raftlab_types::Server;
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -55,14 +55,8 @@ pub(crate) fn main(settings: &Settings, ready: bool) -> Result<(), Failure> {
 
 /// Sends a request to a server on this machine.
 pub(crate) fn get(address: &str, path: &str, tls: Option<TlsTarget>) -> io::Result<Response> {
-    // The server listens on the first address of a host name that this machine has.
-    let mut addresses: Vec<_> = address.to_socket_addrs()?.collect();
-    for address in addresses.iter_mut().filter(|address| address.ip().is_unspecified()) {
-        address.set_ip(Ipv4Addr::LOCALHOST.into());
-    }
-
     let request =
-        async { tokio::time::timeout(TIMEOUT, connect_and_exchange(&addresses, path, tls)).await };
+        async { tokio::time::timeout(TIMEOUT, connect_and_exchange(address, path, tls)).await };
     let Ok(result) = labrpc::real::run(request)? else {
         return Err(io::Error::new(ErrorKind::TimedOut, "request timed out"));
     };
@@ -71,11 +65,16 @@ pub(crate) fn get(address: &str, path: &str, tls: Option<TlsTarget>) -> io::Resu
 }
 
 async fn connect_and_exchange(
-    addresses: &[SocketAddr],
+    address: &str,
     path: &str,
     tls: Option<TlsTarget>,
 ) -> io::Result<String> {
-    let socket = TcpStream::connect(addresses).await?;
+    let mut addresses = labrpc::system::resolve(address).await?;
+    for address in addresses.iter_mut().filter(|address| address.ip().is_unspecified()) {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+
+    let socket = TcpStream::connect(&addresses[..]).await?;
     match tls {
         None => exchange(socket, path).await,
         // The server accepts its own certificate.
