@@ -72,11 +72,14 @@ pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Fa
     };
     print(&(token.to_text() + "\n"))?;
 
-    if std::io::stdout().is_terminal() {
+    // Name the members' own addresses: those given to `kv` may be down, or local to this machine.
+    if std::io::stdout().is_terminal()
+        && let Ok(members) = requester.cluster.members().await
+    {
         let ttl = humantime::format_duration(ttl);
-        let (address, _) = &requester.cluster.nodes()[0];
+        let servers = escape_line(&Vec::from_iter(members.into_values()).join(","));
         eprintln!(
-            "Within {ttl}, run this on one new machine:\n  kvserver run --cluster-join {address} \
+            "Within {ttl}, run this on one new machine:\n  kvserver run --cluster-join {servers} \
              --cluster-token TOKEN"
         );
     }

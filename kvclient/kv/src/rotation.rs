@@ -55,8 +55,9 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
     }
     if !finish {
         eprintln!(
-            "Give every client a server's new ca.pem, and a new certificate: kv tls client DIR \
-             NAME\nThen run: kv cluster rotate-ca --finish"
+            "Give every client a server's new ca.pem, and a new certificate. To create one, move \
+             any old NAME.pem and NAME-key.pem out of that server's certificate directory, and \
+             run: kv tls client DIR NAME\nThen run: kv cluster rotate-ca --finish"
         );
     }
     Ok(())

@@ -151,10 +151,13 @@ fn unavailable_message(
     majority: usize,
 ) -> String {
     let mut stalled = Vec::new();
+    let mut unhealthy = Vec::new();
     let mut missing = Vec::new();
     for report in voters.iter().filter(|report| report.error.is_some()) {
         if report.checks.iter().any(|check| check.fails(Check::SYNC)) {
             stalled.push(report.server.to_string());
+        } else if report.status.is_some() {
+            unhealthy.push(report.server.to_string());
         } else {
             missing.push(report.server.to_string());
         }
@@ -171,14 +174,19 @@ fn unavailable_message(
     if !stalled.is_empty() {
         reason += &format!(". Repair the disk of {}", stalled.join(", "));
     }
-    if missing.is_empty() {
+    if unhealthy.is_empty() && missing.is_empty() {
         return reason;
     }
+    if !unhealthy.is_empty() {
+        reason += &format!(". Fix the problems reported for {}", unhealthy.join(", "));
+    }
+    if !missing.is_empty() {
+        reason += &format!(". Start {} with their existing data directories", missing.join(", "));
+    }
     format!(
-        "{reason}. Start {} with their existing data directories. If those are lost for good, save \
-         the remaining data with `kv --consistency stale export`, or create a new cluster from one \
-         server's data directory with `kvserver recover`",
-        missing.join(", ")
+        "{reason}. If their data is lost for good, save the remaining keys with `kv --consistency \
+         stale export`. To create a new cluster from one server's data, stop that server, and run \
+         `kvserver recover` with its settings"
     )
 }
 
@@ -321,8 +329,8 @@ fn unavailable_reason(
     let Some(member) = leader.members.iter().find(|member| member.server == *server) else {
         if status.removed {
             return Some(format!(
-                "{server} was removed from the cluster. Stop it and delete its data, or add it \
-                 again with `kv cluster join {server}`"
+                "{server} was removed from the cluster. Keep its data until the others have all \
+                 keys and accept writes, or add it again with `kv cluster join {server}`"
             ));
         }
         return Some(format!("{server} is not a member of the cluster yet"));

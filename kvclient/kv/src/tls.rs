@@ -87,13 +87,13 @@ pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Res
 /// Renews the certificates of these servers, or all certificates in the directory.
 pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
     let mut existing = holders(folder).map_err(|error| {
-        Failure::Usage(format!("{error}. To create certificates, run `kv tls init`"))
+        Failure::Usage(format!("{error}. To create certificates, run `kv tls init DIR SERVER...`"))
     })?;
     let requested = parse_servers(servers)?;
-    for holder in &requested {
+    for (holder, argument) in requested.iter().zip(servers) {
         if !existing.iter().any(|current| current.name == holder.name) {
             return Err(Failure::Usage(format!(
-                "no certificate for {} in {}. To create it, run `kv tls init`",
+                "no certificate for {0} in {1}. To create it, run `kv tls init {1} {argument}`",
                 holder.name,
                 folder.display()
             )));

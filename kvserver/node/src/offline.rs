@@ -6,7 +6,7 @@ use crate::lifecycle::recover::{RecoveryReport, open};
 use crate::peers::address_book::ADDRESSES_FILE;
 use crate::settings::Settings;
 use crate::storage::cluster_files::{read_cluster, write_cluster};
-use crate::storage::directory::DataDir;
+use crate::storage::directory::{DataDir, access_error};
 use crate::storage::member_file::MemberFile;
 use crate::storage::origin;
 use futures::FutureExt;
@@ -86,7 +86,7 @@ pub fn recover(settings: &Settings) -> Result<RecoveryReport, StartError> {
 /// Returns an error if the directory already has data, the backup cannot be read, or the disk
 /// fails.
 pub fn restore(settings: &Settings, backup: impl Read) -> Result<u64, StartError> {
-    make_folder(&settings.data, 0o700).map_err(failed_to("create the data directory"))?;
+    make_folder(&settings.data, 0o700).map_err(|error| access_error(&settings.data, &error))?;
     in_directory(settings, async |dir| dir.restore(settings, backup).await)
 }
 
@@ -106,6 +106,7 @@ fn in_directory<T>(
     work: impl AsyncFnOnce(&DataDir) -> Result<T, StartError>,
 ) -> Result<T, StartError> {
     let dir = DataDir::real(&settings.data);
+    dir.check_access()?;
     let mut work = pin!(work(&dir));
     // Poll the work once without a runtime. It needs one only if it waits for the log's thread.
     let result = match (&mut work).now_or_never() {
@@ -142,14 +143,17 @@ fn copy_owner(folder: &Path, path: &Path) -> io::Result<()> {
 fn make_folder(data: &Path, mode: u32) -> io::Result<()> {
     use std::os::unix::fs::DirBuilderExt;
 
-    if data.exists() {
+    if data.try_exists()? {
         return Ok(());
     }
 
     let parent =
         data.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    make_folder(parent, 0o777)?;
-    fs::DirBuilder::new().mode(mode).create(data)?;
+    if parent != data {
+        make_folder(parent, 0o777)?;
+    }
+    // The restore of another server may have just created the same parent.
+    fs::DirBuilder::new().recursive(true).mode(mode).create(data)?;
     copy_owner(parent, data)
 }
 

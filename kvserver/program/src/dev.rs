@@ -49,13 +49,13 @@ impl Options {
         let mut args = Vec::new();
         if self.trace {
             let trace = self.data.join(format!("s{id}-trace"));
-            args.push(format!("--storage-trace={}", trace.display()));
+            args.extend(["--storage-trace".to_owned(), trace.display().to_string()]);
         }
         if let Some(service) = self.service {
-            args.push(format!("--service={service}"));
+            args.extend(["--service".to_owned(), service.to_string()]);
         }
         if let Some(port) = etcd_port {
-            args.push(format!("--etcd-listen=127.0.0.1:{port}"));
+            args.extend(["--etcd-listen".to_owned(), format!("127.0.0.1:{port}")]);
         }
         args.extend_from_slice(&self.extra_args);
         args
@@ -145,7 +145,7 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
         servers.push(Server::start(id, &config, options.server_args(id, ports.etcd_port(id)))?);
     }
     print_banner(options, &servers, &ports);
-    announce_leader(ports.http);
+    announce_leader(kv_command(options, &ports), ports.http);
 
     let result = supervise(&mut servers, &signals, &config);
     stop_servers(servers, &signals);
@@ -239,9 +239,9 @@ fn supervise(
                 server.exit_reported = true;
                 let id = server.id;
                 let program = invocation("kvserver");
-                let config = config.display();
+                let config = quote(&config.to_string_lossy());
                 let extra_args: String =
-                    server.extra_args.iter().map(|option| format!(" {option}")).collect();
+                    server.extra_args.iter().map(|option| format!(" {}", quote(option))).collect();
                 print_line(&format!(
                     "s{id} exited ({status}). To restart it: {program} run --config {config} --id \
                      s{id}{extra_args}"
@@ -342,7 +342,25 @@ fn invocation(name: &str) -> String {
     }
     // If this program was started as `./kvserver`, the other one is `./kv`.
     let program_path = PathBuf::from(env::args_os().next().unwrap_or_default());
-    program_path.with_file_name(name).display().to_string()
+    quote(&program_path.with_file_name(name).to_string_lossy())
+}
+
+/// Quotes a word for a Unix shell, if necessary.
+fn quote(word: &str) -> String {
+    match shlex::try_quote(word) {
+        Ok(quoted) if cfg!(unix) => quoted.into_owned(),
+        _ => word.to_owned(),
+    }
+}
+
+/// Returns the command with which `kv` reaches this cluster, and no other.
+fn kv_command(options: &Options, ports: &Ports) -> String {
+    let kv = invocation("kv");
+    if options.data == Path::new("kv-data") && env::var_os("KV_SERVERS").is_none() {
+        return kv;
+    }
+    let addresses: Vec<_> = ports.peers.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    format!("{kv} --servers {}", addresses.join(","))
 }
 
 fn print_banner(options: &Options, servers: &[Server], ports: &Ports) {
@@ -379,7 +397,7 @@ fn print_banner(options: &Options, servers: &[Server], ports: &Ports) {
 }
 
 /// Prints example commands once a leader has been elected.
-fn announce_leader(http_ports: Vec<u16>) {
+fn announce_leader(kv: String, http_ports: Vec<u16>) {
     // The thread runs until there is a leader or the program exits.
     thread::spawn(move || {
         let is_ready = |port: &&u16| {
@@ -388,9 +406,8 @@ fn announce_leader(http_ports: Vec<u16>) {
         };
         loop {
             if let Some(port) = http_ports.iter().find(is_ready) {
-                let kv = invocation("kv");
                 return print_line(&format!(
-                    "Ready. Try: {kv} put greeting hello, or: curl localhost:{port}/kv/greeting"
+                    "Ready. Try: {kv} put greeting hello, or: curl 127.0.0.1:{port}/kv/greeting"
                 ));
             }
             thread::sleep(Duration::from_millis(50));

@@ -21,6 +21,7 @@ mod settings;
 mod sockets;
 mod stop;
 mod system;
+mod systemd;
 
 pub use settings::{SETTINGS, Setting};
 

@@ -23,7 +23,7 @@ pub(crate) fn check_identity(settings: &Settings) -> Result<(), Failure> {
         || (settings.is_set("cluster.nodes") && !settings.is_set("cluster.address"));
     let cause = if settings.needs_identity() && kv_node::knows_other_servers(&server) {
         "its certificates are missing, and the other servers would not trust a new CA. Only if all \
-         other servers are gone for good, run `kvserver recover`"
+         other servers are gone for good, run `kvserver recover` with the same settings"
             .to_owned()
     } else if (settings.has_identity() || !is_named)
         && !server.data.exists()
@@ -56,6 +56,15 @@ pub(crate) fn check(settings: &Settings, server: &kv_node::Settings) -> Result<(
         (1..=u8::MAX).flat_map(files_of).collect()
     };
     let to_failure = |error| Failure::failed(format!("{me} cannot start: {error}"));
+    if let Some(replaced) = server.replaces
+        && server.join.is_empty()
+        && kv_node::would_create_cluster(server).map_err(to_failure)?
+    {
+        return Err(Failure::usage(format!(
+            "{me} cannot replace {replaced}: cluster.join is missing, so it would create an empty \
+             cluster. Pass `--cluster-join` with the address of a running server"
+        )));
+    }
     if evidence.is_empty() || !kv_node::would_create_cluster(server).map_err(to_failure)? {
         return Ok(());
     }
@@ -79,7 +88,7 @@ pub(crate) fn check(settings: &Settings, server: &kv_node::Settings) -> Result<(
         "{me} cannot start: its log is missing from {data}, but according to {evidence} it already \
          belongs to a cluster. If the data is on another disk, mount it. If it is lost and the \
          other servers are running, replace {me}: {replacement}, `--cluster-join` and \
-         `--cluster-replace {me}`. If the whole cluster is lost, run `kvserver restore BACKUP`, or \
-         delete {evidence} to create an empty cluster"
+         `--cluster-replace {me}`. If the whole cluster is lost, run `kvserver restore BACKUP` with \
+         the same settings, or move {evidence} away to create an empty cluster"
     )))
 }

@@ -64,7 +64,8 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
     let archive = ARCHIVE_FORMATS.iter().find(|format| bytes.starts_with(format.signature));
     if let Some(ArchiveFormat { command, .. }) = archive {
         return Err(io::Error::other(format!(
-            "it is encrypted or compressed. Run `{command} FILE | kvserver restore -`"
+            "it is encrypted or compressed. Run `{command} FILE | kvserver restore -` with the same \
+             options"
         )));
     }
     if !is_etcd_snapshot(&bytes) {
@@ -89,12 +90,30 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
     Ok(Box::new(Cursor::new(snapshot.backup)))
 }
 
+/// Refuses settings with which `kvserver run` would not serve the restored data.
+fn check_settings(settings: &Settings) -> Result<(), Failure> {
+    let (name, reason) = if matches!(settings.text("service").parse(), Ok(kv_node::Service::Lab)) {
+        ("service", "only the store can use a backup")
+    } else if settings.needs_identity() && settings.is_set("cluster.token") {
+        (
+            "cluster.token",
+            "a server with a token joins an existing cluster, and ignores the backup. The first \
+             server of a new cluster needs security.auto, and no cluster.join",
+        )
+    } else {
+        return Ok(());
+    };
+    let origin = settings.origin(name);
+    Err(Failure::usage(format!("cannot restore a backup: {reason}. Remove {name} ({origin})")))
+}
+
 pub(crate) fn main(
     settings: &Settings,
     file: &Path,
     bump_revision: bool,
     revision_increment: Option<u64>,
 ) -> Result<(), Failure> {
+    check_settings(settings)?;
     let mut settings = settings.offline_settings().map_err(Failure::usage)?;
     settings.revision_increment = revision_increment;
     let me = settings.me;

@@ -7,7 +7,7 @@ use crate::open::{Event, open};
 use crate::open_files::limit_connections;
 use crate::settings::{Plan, Settings};
 use crate::sockets::Socket;
-use crate::{Failure, identity, log, lost_data, stop, system};
+use crate::{Failure, identity, log, lost_data, stop, system, systemd};
 use kv_cluster::auth::Client;
 use kv_http::{Backend, Forwarder, Sessions};
 use kv_node::ServerThread;
@@ -110,10 +110,10 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         node.address(),
         listeners.describe_addresses()
     ));
-    notify_systemd(ServiceState::Ready);
+    systemd::notify("READY=1");
 
     wait_for_stop(&node, &events);
-    notify_systemd(ServiceState::Stopping);
+    systemd::notify("STOPPING=1");
     limit_shutdown_time(me, events);
 
     // Stop serving clients, and then stop the server. The etcd port closes once the server has
@@ -206,23 +206,4 @@ fn limit_shutdown_time(me: Server, events: Receiver<Event>) {
         log::error(&message);
         std::process::exit(1)
     });
-}
-
-enum ServiceState {
-    Ready,
-    Stopping,
-}
-
-/// Reports the server's state to systemd. This has no effect without systemd.
-fn notify_systemd(state: ServiceState) {
-    #[cfg(target_os = "linux")]
-    {
-        let state = match state {
-            ServiceState::Ready => sd_notify::NotifyState::Ready,
-            ServiceState::Stopping => sd_notify::NotifyState::Stopping,
-        };
-        let _ = sd_notify::notify(&[state]);
-    }
-    #[cfg(not(target_os = "linux"))]
-    let _ = state;
 }

@@ -268,7 +268,10 @@ fn create_durably(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Resul
         return Ok(());
     }
 
-    create_durably(parent, |parent| fs::create_dir_all(parent))?;
+    // An inaccessible working directory looks missing, and is its own parent.
+    if parent != path {
+        create_durably(parent, |parent| fs::create_dir_all(parent))?;
+    }
     create(path)?;
     sync_directory(path)?;
     sync_directory(parent)

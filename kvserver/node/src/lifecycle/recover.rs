@@ -58,7 +58,10 @@ pub(crate) fn open(dir: &DataDir, settings: &Settings) -> Result<(Wal, StoredClu
         }
     }
     let data = settings.data.display();
-    Err(StartError::Other(format!("{data} contains no cluster data; there is nothing to recover")))
+    Err(StartError::Other(format!(
+        "{data} contains no cluster data; there is nothing to recover. Check `--id` and \
+         `--storage-data`"
+    )))
 }
 
 impl DataDir {

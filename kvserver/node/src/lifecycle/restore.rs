@@ -109,7 +109,7 @@ fn claim_directory(dir: &DataDir, settings: &Settings) -> Result<(), StartError>
 
 fn in_use_error(settings: &Settings) -> StartError {
     StartError::Other(format!(
-        "{} already contains cluster data; choose another directory, or delete it",
+        "{} already contains cluster data; choose another directory, or move it away",
         settings.data.display()
     ))
 }

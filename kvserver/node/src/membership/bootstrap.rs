@@ -136,8 +136,9 @@ impl NewServer<'_> {
         Some(format!(
             "{server} has a different disk ID on record for {me}, so {me} has lost its data, \
              possibly including acknowledged writes. Replace it: start a server with a new ID, an \
-             empty data directory and `--cluster-replace {me}`. If most servers have lost their \
-             data, run `kvserver recover` on one that still has its data"
+             empty data directory, `--cluster-join` and `--cluster-replace {me}`. If most servers \
+             have lost their data, stop one that still has its data, and run `kvserver recover` \
+             with its settings"
         ))
     }
 
@@ -153,7 +154,7 @@ impl NewServer<'_> {
         Some(format!(
             "{me} was restored from a backup, but {server} has different data. Either restore the \
              same backup on all servers, each with the same options and an empty data directory, \
-             or empty the data directory of {me} to join {server}"
+             or move the data directory of {me} away to join {server}"
         ))
     }
 

@@ -164,6 +164,7 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
 
     let mut client = cluster_client(settings, tls, addresses.clone());
     let own_address = settings.members.get(&settings.me);
+    let join_command = join_command(settings, &addresses);
     let mut logged_reason = None;
     // Ask until the cluster reports success, which it also does for an announced learner, or until
     // this server's log shows it as a voter. A joint configuration does not count, because a new
@@ -194,10 +195,8 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
                     .to_owned()
             }
             Ok(Err(NodeError::Auth(_))) => format!(
-                "waiting for an administrator, because this server may not add itself. Run `kv \
-                 --user root cluster join {} {}`",
-                settings.me,
-                own_address.map_or("ADDRESS", String::as_str)
+                "waiting for an administrator, because this server may not add itself. Run \
+                 `{join_command}`"
             ),
             Ok(Err(error)) => error.to_string(),
             Err(connection_error) => connection_error.to_string(),
@@ -209,4 +208,15 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
+}
+
+/// Returns the command with which an administrator makes the request that this server may not.
+fn join_command(settings: &Settings, servers: &[String]) -> String {
+    let me = settings.me;
+    let address = settings.members.get(&me).map_or("ADDRESS", String::as_str);
+    let mut command = format!("kv --user root cluster join {me} {address}");
+    if let Some(replaced) = settings.replaces {
+        command += &format!(" --instead-of {replaced}");
+    }
+    format!("{command} --servers {}", servers.join(","))
 }

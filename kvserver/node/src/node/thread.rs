@@ -8,7 +8,7 @@ use crate::access::session::Sessions;
 use crate::error::{StartError, failed_to};
 use crate::lifecycle::open::OpenedState;
 use crate::lifecycle::process::{Process, RunningServer};
-use crate::node::trace_files::{self, TraceFiles};
+use crate::node::trace_files::TraceFiles;
 use crate::peers::admission::Admission;
 use crate::settings::Settings;
 use crate::storage::directory::DataDir;
@@ -116,6 +116,7 @@ fn run_once(
     channels: &mut Channels,
     startup_sender: &StartupSender,
 ) -> Result<bool, StartError> {
+    dir.check_access()?;
     let opened = real::run(process.open(dir)).map_err(failed_to("start the server's thread"))??;
     warn_if_shared(&settings.data);
     let trace = open_trace(settings, &opened)?;
@@ -208,9 +209,8 @@ fn open_trace(
         book.servers(),
     );
 
-    let path = trace_files::path(prefix, incarnation, 1);
     let trace = TraceFiles::create(prefix, incarnation, settings.trace_bytes, header);
-    Ok(Some(Rc::new(trace.map_err(failed_to(format!("create the trace {}", path.display())))?)))
+    Ok(Some(Rc::new(trace.map_err(failed_to(format!("create the trace {}", prefix.display())))?)))
 }
 
 /// Adds the cluster's ID to the trace's headers as soon as it is known.
@@ -235,7 +235,7 @@ fn warn_if_shared(folder: &Path) {
         tracing::warn!(
             "other accounts can open the data directory, which holds all values and password \
              hashes. Run `chmod 700 {}`",
-            folder.display()
+            shlex::try_quote(&folder.to_string_lossy()).unwrap_or_default()
         );
     }
     #[cfg(not(unix))]

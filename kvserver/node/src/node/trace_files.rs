@@ -1,8 +1,9 @@
 //! The files of a server's trace: `PREFIX-START.jsonl`, then `PREFIX-START.2.jsonl` and so on.
 //!
-//! START is the *incarnation*: the number of times that the server has started. The files of one
-//! start are its *parts*. The header's `seed` field, which a simulation uses for its random seed,
-//! holds the cluster's ID here.
+//! START is the number of times that the server has started, unless files with that number or a
+//! higher one exist: a restored or replaced server counts from 1 again, but its files continue the
+//! series. The files of one start are its *parts*. The header's `seed` field, which a simulation
+//! uses for its random seed, holds the cluster's ID here.
 //!
 //! Invariants
 //! - Every file begins with a header, also after another program has truncated it.
@@ -38,7 +39,7 @@ pub(crate) struct TraceFiles {
 
 struct Writer {
     prefix: PathBuf,
-    incarnation: u32,
+    start: u32,
     max_bytes: u64,
     header: Header,
     /// The number of the current file, starting at 1.
@@ -54,7 +55,7 @@ struct Writer {
 /// Identifies a file of the trace. Older files sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct FileNumber {
-    incarnation: u32,
+    start: u32,
     part: u32,
 }
 
@@ -66,10 +67,15 @@ impl TraceFiles {
         max_bytes: u64,
         header: Header,
     ) -> io::Result<TraceFiles> {
-        let file = create_file(&path(prefix, incarnation, 1))?;
+        // The directory may have been moved away together with the old data.
+        private::create_dir_all(&folder_of(prefix))?;
+        let last_start = list_files(prefix)?.last().map_or(0, |file| file.start);
+        let start = incarnation.max(last_start.saturating_add(1));
+
+        let file = create_file(&path(prefix, start, 1))?;
         let mut writer = Writer {
             prefix: prefix.to_owned(),
-            incarnation,
+            start,
             max_bytes: max_bytes.max(MIN_BYTES),
             header,
             part: 1,
@@ -128,7 +134,7 @@ impl Writer {
     }
 
     fn path(&self) -> PathBuf {
-        path(&self.prefix, self.incarnation, self.part)
+        path(&self.prefix, self.start, self.part)
     }
 
     fn append(&mut self, record: &Record) -> io::Result<()> {
@@ -175,7 +181,7 @@ impl Writer {
     /// Overwrites the header in each remaining file of this start.
     fn replace_headers(&mut self) -> io::Result<()> {
         for part in 1..=self.part {
-            let file = File::options().write(true).open(path(&self.prefix, self.incarnation, part));
+            let file = File::options().write(true).open(path(&self.prefix, self.start, part));
             if let Some(mut file) = ignore_not_found(file)? {
                 file.write_all(&self.header_line())?;
             }
@@ -187,8 +193,8 @@ impl Writer {
     fn delete_oldest_files(&self) -> io::Result<()> {
         // Add up the sizes from the newest file to the oldest, and delete those beyond the limit.
         let mut bytes = self.max_bytes / FILES_PER_LIMIT;
-        for FileNumber { incarnation, part } in self.earlier_files()?.into_iter().rev() {
-            let path = path(&self.prefix, incarnation, part);
+        for FileNumber { start, part } in self.earlier_files()?.into_iter().rev() {
+            let path = path(&self.prefix, start, part);
             bytes += fs::metadata(&path).map_or(0, |metadata| metadata.len());
             if bytes <= self.max_bytes {
                 continue;
@@ -207,23 +213,32 @@ impl Writer {
 
     /// Returns the files before the current one, oldest first.
     fn earlier_files(&self) -> io::Result<Vec<FileNumber>> {
-        let current = self.path();
-        let folder = current.parent().filter(|folder| *folder != Path::new(""));
-        let mut files = Vec::new();
-        for entry in fs::read_dir(folder.unwrap_or(Path::new(".")))? {
-            let name = entry?.file_name();
-            let Some(file) = parse_file_name(&name.to_string_lossy()) else { continue };
-            let has_own_prefix =
-                path(&self.prefix, file.incarnation, file.part).file_name() == Some(&name);
-            if has_own_prefix
-                && file < (FileNumber { incarnation: self.incarnation, part: self.part })
-            {
-                files.push(file);
-            }
-        }
-        files.sort_unstable();
+        let current = FileNumber { start: self.start, part: self.part };
+        let mut files = list_files(&self.prefix)?;
+        files.retain(|file| *file < current);
         Ok(files)
     }
+}
+
+/// Returns the files with this prefix, oldest first.
+fn list_files(prefix: &Path) -> io::Result<Vec<FileNumber>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder_of(prefix))? {
+        let name = entry?.file_name();
+        if let Some(file) = parse_file_name(&name.to_string_lossy())
+            && path(prefix, file.start, file.part).file_name() == Some(&name)
+        {
+            files.push(file);
+        }
+    }
+    files.sort_unstable();
+    Ok(files)
+}
+
+fn folder_of(prefix: &Path) -> PathBuf {
+    // The prefix may end in a slash, so its own parent would be wrong.
+    let file = path(prefix, 1, 1);
+    file.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new(".")).to_owned()
 }
 
 /// Opens the file for appending, so that a write after a truncation leaves no hole.
@@ -232,18 +247,18 @@ fn create_file(path: &Path) -> io::Result<File> {
 }
 
 /// Returns the path of a part of the trace of a start.
-pub(crate) fn path(prefix: &Path, incarnation: u32, part: u32) -> PathBuf {
+fn path(prefix: &Path, start: u32, part: u32) -> PathBuf {
     let part = if part == 1 { String::new() } else { format!(".{part}") };
     let mut name = prefix.as_os_str().to_owned();
-    name.push(format!("-{incarnation}{part}.jsonl"));
+    name.push(format!("-{start}{part}.jsonl"));
     name.into()
 }
 
 /// Returns the start and the part in a file name.
 fn parse_file_name(name: &str) -> Option<FileNumber> {
     let (_, numbers) = name.strip_suffix(".jsonl")?.rsplit_once('-')?;
-    let (incarnation, part) = numbers.split_once('.').unwrap_or((numbers, "1"));
-    Some(FileNumber { incarnation: incarnation.parse().ok()?, part: part.parse().ok()? })
+    let (start, part) = numbers.split_once('.').unwrap_or((numbers, "1"));
+    Some(FileNumber { start: start.parse().ok()?, part: part.parse().ok()? })
 }
 
 #[cfg(test)]
@@ -287,8 +302,8 @@ mod tests {
         record(&recorder, 2_000);
 
         let mut files = trace.writer.borrow().earlier_files().expect("a directory");
-        files.push(FileNumber { incarnation: 10, part: trace.writer.borrow().part });
-        assert!(files.iter().all(|file| file.incarnation == 10), "{files:?}");
+        files.push(FileNumber { start: 10, part: trace.writer.borrow().part });
+        assert!(files.iter().all(|file| file.start == 10), "{files:?}");
         let paths = files.iter().map(|file| path(&folder.path().join("s1"), 10, file.part));
         let bytes: u64 = paths.clone().map(|path| path.metadata().expect("a file").len()).sum();
         assert!((60_000..=80_200).contains(&bytes), "{bytes}");

@@ -494,7 +494,11 @@ impl AddressBook {
         }
         self.removed.send_replace(removed);
         if removed {
-            tracing::warn!("removed from the cluster: stop this server and delete its data");
+            // The member list may not be committed, so the cluster may yet need this server.
+            tracing::warn!(
+                "removed from the cluster. Keep this server and its data until `kv status` shows \
+                 that the others have all keys and accept writes without it"
+            );
         }
     }
 

@@ -398,7 +398,7 @@ impl Admission {
                 RefusalAction::Duplicate => format!(
                     "another instance of {server} is running at {address} with the same data, so \
                      this one is a copy. To create a separate cluster from the copy, stop it and \
-                     run `kvserver recover`"
+                     run `kvserver recover` with its settings"
                 ),
                 RefusalAction::AskAgain => format!(
                     "{server} previously ran at {address}, where a process is accepting \

@@ -243,7 +243,7 @@ fn describe_conflict(server: Server, conflict: Conflict) -> String {
     format!(
         "{server} may have lost votes and entries that it had acknowledged: {cause}. Start it with \
          the data directory it last used, not with a copy or backup. If that directory is lost, \
-         replace {server}: start a server with a new ID, an empty data directory and \
-         `--cluster-replace {server}`"
+         replace {server}: start a server with a new ID, an empty data directory, `--cluster-join` \
+         and `--cluster-replace {server}`"
     )
 }

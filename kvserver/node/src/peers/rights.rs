@@ -47,8 +47,8 @@ pub(crate) enum PeerStatus {
 pub(crate) fn non_member_message(server: impl std::fmt::Display) -> String {
     format!(
         "the certificate for {server} does not belong to a member of this cluster. To add a \
-         removed server again, run `kv cluster join`. A new machine needs an ID that has never \
-         been used"
+         removed server again, run `kv cluster join {server}`. A new machine needs an ID that has \
+         never been used"
     )
 }
 

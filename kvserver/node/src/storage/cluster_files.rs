@@ -36,8 +36,8 @@ impl Marker {
     pub(crate) fn hint(self) -> &'static str {
         match self {
             Marker::Restoring => {
-                "a backup was only partially restored here. Empty the data directory and restore \
-                 the backup again"
+                "a backup was only partially restored here. Move the data directory away, and \
+                 restore the backup again"
             }
             Marker::Recovering => "`kvserver recover` was interrupted here; run it again",
         }

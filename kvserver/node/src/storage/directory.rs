@@ -41,6 +41,11 @@ impl DataDir {
         Ok(ignore_not_found(self.folder.names())?.unwrap_or_default())
     }
 
+    /// Fails unless the directory is readable or does not exist.
+    pub(crate) fn check_access(&self) -> Result<(), StartError> {
+        self.names().map(drop).map_err(|error| access_error(&self.folder.path(""), &error))
+    }
+
     pub(crate) fn exists(&self, name: &str) -> bool {
         self.names().is_ok_and(|names| names.iter().any(|existing| existing == name))
     }
@@ -72,11 +77,21 @@ impl DataDir {
     fn damage_error(&self, name: &str, problem: &str) -> io::Error {
         let message = format!(
             "{} {problem}. If you cannot repair the file, replace this server: start one with a \
-             new ID, an empty data directory and `--cluster-replace`",
+             new ID, an empty data directory, `--cluster-join` and `--cluster-replace`",
             self.folder.path(name).display()
         );
         io::Error::new(ErrorKind::InvalidData, message)
     }
+}
+
+/// Names the full path, because after `sudo -u` a relative one may lead into another user's home.
+pub(crate) fn access_error(data: &Path, error: &io::Error) -> StartError {
+    let path = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
+    StartError::Other(format!(
+        "cannot use the data directory {}: {error}. Set `--storage-data` to the full path of a \
+         directory that this user can write",
+        path.display()
+    ))
 }
 
 /// Turns the error for a missing file into `None`.

@@ -133,12 +133,31 @@ pub(crate) fn check(dir: &DataDir, settings: &Settings) -> Result<(), StartError
     if !origin.is_copied(dir).map_err(failed_to("check whether the data directory is a copy"))? {
         return Ok(());
     }
+    let options = directory_options(settings);
     Err(StartError::Other(format!(
         "{} is a copy of {me}'s data. If the original is still running, two servers with the same \
          data would lose acknowledged writes. To create a separate cluster from the copy, run \
-         `kvserver recover`. If the original is gone for good, run `kvserver adopt`",
+         `kvserver recover {options}`. If the original is gone for good, run `kvserver adopt \
+         {options}`",
         folder.display()
     )))
+}
+
+/// Returns the options that select this data directory. Without them, a command may work on the
+/// original.
+fn directory_options(settings: &Settings) -> String {
+    let id = settings.me.to_string();
+    let address = settings.members.get(&settings.me).unwrap_or(&settings.listen);
+    let node = format!("{id}={address}");
+    let data = settings.data.parent().unwrap_or(&settings.data).to_string_lossy();
+    let options = [
+        ["--id", id.as_str()],
+        ["--cluster-nodes", node.as_str()],
+        ["--cluster-name", settings.cluster.as_str()],
+        ["--storage-data", &*data],
+    ];
+    // This fails only for a null character, which no path contains.
+    shlex::try_join(options.concat()).unwrap_or_default()
 }
 
 /// Whether a server has recorded a start in this directory.
@@ -185,11 +204,18 @@ pub(crate) fn record_inspection(dir: &DataDir, incarnation: u32) -> io::Result<(
 pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
     let folder = settings.data.display();
     let me = settings.me;
+    // Starting the server there could create an empty cluster.
+    if dir.names().map_err(failed_to("read the data directory"))?.is_empty() {
+        return Err(StartError::Other(format!(
+            "{folder} contains no data. Check `--id` and `--storage-data`"
+        )));
+    }
+
     let mut origin =
         Origin::read(dir).map_err(failed_to("read the origin of the data directory"))?;
     if !origin.is_copied(dir).map_err(failed_to("check whether the data directory is a copy"))? {
         return Err(StartError::Other(format!(
-            "{folder} is not a copy; start {me} with `kvserver run`"
+            "{folder} is not a copy; start {me} with `kvserver run` and its usual settings"
         )));
     }
 
@@ -200,8 +226,9 @@ pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError
             "{folder} was copied while {me} was running or after it had crashed, so acknowledged \
              writes may be missing. If the original can still be started, start it, stop it, and \
              copy it again. If a majority of the cluster is running, replace {me} with a new \
-             server, which needs a new ID, an empty data directory and `--cluster-replace {me}`. \
-             Otherwise run `kvserver recover`"
+             server, which needs a new ID, an empty data directory, `--cluster-join` and \
+             `--cluster-replace {me}`. Otherwise run `kvserver recover {}`",
+            directory_options(settings)
         )));
     }
 

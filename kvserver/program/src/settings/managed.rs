@@ -48,7 +48,8 @@ impl Settings {
         let id = match self.stored_servers()[..] {
             [] => {
                 return "If this machine's server has lost its data, start with an empty data \
-                        directory, a new token, and `--cluster-replace` with its old ID"
+                        directory, a new token, `--cluster-join`, and `--cluster-replace` with \
+                        its old ID"
                     .to_owned();
             }
             [server] => server.to_string(),

@@ -422,3 +422,26 @@ impl Drop for SetOnDrop<'_> {
         self.0.store(true, Ordering::Relaxed);
     }
 }
+
+#[test]
+fn the_logged_command_admits_a_server_and_removes_the_one_that_it_replaces() {
+    let cluster = kv_testing::Cluster::start(1);
+    let kv = |arguments: &str| {
+        let mut shell = labrpc::process::command("sh");
+        shell.args(["-c", &format!("echo secret | \"$0\" {arguments}")]);
+        shell.arg(testkit::built_program("kv")).env("KV_PASSWORD", "secret");
+        // Nothing listens there, so each command must name its servers.
+        let (code, stdout, error) = output(shell.env("KV_SERVERS", cluster.address(3).to_string()));
+        assert_eq!(code, Some(0), "{arguments}: {error}");
+        stdout
+    };
+    kv(&format!("--servers {} user add root --role root", cluster.address(1)));
+    kv(&format!("--servers {} auth enable", cluster.address(1)));
+
+    let mut command = cluster.command(testkit::built_program("kvserver"), 2);
+    command.args(["--api-listen=off", "--cluster-name=test", "--cluster-replace=s1"]);
+    let server = Program::start(&mut command);
+    let line = server.wait_for_line("waiting for an administrator");
+    let advice = line.split('`').find_map(|part| part.strip_prefix("kv ")).expect("a command");
+    assert_eq!(kv(advice), "added s2 and removed s1\n");
+}

@@ -7,4 +7,5 @@ mod reference;
 mod released;
 mod settings;
 mod single;
+mod startup;
 mod support;

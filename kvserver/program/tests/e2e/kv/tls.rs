@@ -18,7 +18,7 @@ fn certificates_are_created_and_renewed() {
         (&["tls", "init", "c", "s1"][..], "run `kv tls renew`"),
         (
             &["tls", "renew", "c", "s3"],
-            "no certificate for s3 in c. To create it, run `kv tls init`",
+            "no certificate for s3 in c. To create it, run `kv tls init c s3`",
         ),
         (&["tls", "init", "c", "s3=10.0.0.3:7001"], "invalid host `10.0.0.3:7001`"),
         (&["tls", "init", "c", "s3=kv3,s4=kv4"], "invalid host `s4=kv4`"),
