@@ -4,7 +4,7 @@ use crate::api::{Api, StepError, check_owner};
 use crate::certificates::{self, Certificates};
 use crate::objects::{Objects, PORT, ROLE_KEY, SERVER_KEY, claim_phase, is_unused, template_of};
 use crate::plan::{Failure, ObservedState, Record, Task, Volume};
-use crate::refusal::{StepRefusal, failure, phase};
+use crate::refusal::{Reason, StepRefusal, failure, phase};
 use crate::servers::Servers;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::{Resource, ResourceExt};
@@ -196,11 +196,20 @@ impl Observation {
             } else {
                 StepRefusal::from_pod(pod)
             };
-            if refusal.is_some() {
-                return Ok(refusal);
+            let Some(mut refusal) = refusal else { continue };
+            if refusal.reason == Reason::Crashing && self.is_replaceable(pod) {
+                refusal.message += ". Only if its files are lost for good, delete its volume claim";
             }
+            return Ok(Some(refusal));
         }
         Ok(None)
+    }
+
+    /// Whether a pod that does not run is a server's, and a voter that has its files responds.
+    fn is_replaceable(&self, pod: &Pod) -> bool {
+        let mut voters = self.observed.cluster.iter().flat_map(|cluster| &cluster.voters);
+        pod.labels().contains_key(SERVER_KEY)
+            && voters.any(|voter| self.servers.statuses.contains_key(voter))
     }
 }
 
@@ -211,10 +220,11 @@ fn needs_new_pull_policy(pod: &Pod, objects: &Objects<'_>) -> bool {
     failure(pod) == Some(Failure::Image) && policy != Some(objects.pull_policy())
 }
 
-/// Whether a task's pod has not started, and the spec has changed since it was created.
+/// Whether a task's pod has not started or has failed, and the spec has changed since it was created.
 fn is_stale_task(pod: &Pod, objects: &Objects<'_>) -> bool {
     let has_old_settings = template_of(pod).settings != objects.template().settings;
-    phase(pod) == "Pending" && (has_old_settings || needs_new_pull_policy(pod, objects))
+    matches!(phase(pod), "Pending" | "Failed")
+        && (has_old_settings || needs_new_pull_policy(pod, objects))
 }
 
 /// Returns what the plan needs to know about a server's pod.

@@ -222,9 +222,7 @@ impl StepRefusal {
                 Reason::Crashing,
                 format!(
                     "{name} exits with image {image}: {cause}. See `kubectl logs {name} \
-                     --all-containers --namespace {}`. If a change to the spec caused this, undo \
-                     it. If it says that it must be replaced, delete its volume claim, and the \
-                     operator replaces it",
+                     --all-containers --namespace {}`. If a change to the spec caused this, undo it",
                     pod.namespace().unwrap_or_default()
                 ),
             ),

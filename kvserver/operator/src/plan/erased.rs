@@ -50,14 +50,16 @@ impl Situation<'_> {
         self.cluster.leader.filter(|_| is_doubtful)
     }
 
-    /// Returns the problem if files were erased, and no other server reports being a voter.
+    /// Returns the problem if files were erased, and no other server may be a voter.
     pub(super) fn erasure_without_survivors(&self) -> Option<Problem> {
         let mut servers: Vec<Server> = self.record.volumes.keys().copied().collect();
         servers.retain(|server| self.is_erased(*server) && self.volume(*server).is_some());
         let others: Vec<Server> = self.servers_with_volumes().collect();
         let may_be_voter = |server: &Server| {
             let is_starting = !self.is_running(*server) && self.failure(*server).is_none();
-            is_starting || self.voters().contains(server)
+            let is_recorded_voter =
+                self.record.disks.contains_key(server) && !self.record.removed.contains(server);
+            is_starting || is_recorded_voter || self.voters().contains(server)
         };
         if servers.is_empty() || others.iter().any(may_be_voter) {
             return None;

@@ -151,7 +151,7 @@ impl Situation<'_> {
         // The volume may be damaged, so the user can still choose another one.
         if let Some(other) = self.desired.recover
             && other != server
-            && self.has_volume(other)
+            && self.has_claim(other)
         {
             return Some(self.record_recovery(other));
         }
@@ -170,7 +170,7 @@ impl Situation<'_> {
         }
 
         let is_possible = match self.erasure_without_survivors() {
-            Some(_) => self.volume(server).is_some_and(|volume| !volume.terminating),
+            Some(_) => self.has_claim(server),
             None => self.is_majority_lost() && self.has_volume(server),
         };
         (is_possible && self.cluster.leader.is_none()).then(|| self.record_recovery(server))

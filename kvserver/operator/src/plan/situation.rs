@@ -89,7 +89,12 @@ impl Situation<'_> {
 
     /// Returns whether a server's volume exists, and is neither being deleted nor known to be erased.
     pub(super) fn has_volume(&self, server: Server) -> bool {
-        self.volume(server).is_some_and(|volume| !volume.terminating) && !self.is_erased(server)
+        self.has_claim(server) && !self.is_erased(server)
+    }
+
+    /// Like `has_volume`, whatever files are on the volume.
+    pub(super) fn has_claim(&self, server: Server) -> bool {
+        self.volume(server).is_some_and(|volume| !volume.terminating)
     }
 
     pub(super) fn is_erased(&self, server: Server) -> bool {

@@ -47,7 +47,17 @@ impl Situation<'_> {
             let mut new = self.desired.template.clone();
             let may_be_forbidden = self.pod(server).is_none()
                 && (self.observed.pods.is_empty() || self.is_in_use(&new.image));
-            if failure == Failure::Placement && !may_be_forbidden {
+            // A pod that may only be slow is no reason to do without the backup.
+            let would_skip_backup = is_down
+                && self.desired.backup
+                && self.record.stage == Stage::Founded
+                && !self.is_in_use(&new.image);
+            let keeps_image = match failure {
+                Failure::Placement => !may_be_forbidden,
+                Failure::Stuck => would_skip_backup,
+                Failure::Image | Failure::Crash => false,
+            };
+            if keeps_image {
                 new.image.clone_from(&old.image);
             }
             if new != *old && self.is_change_viable(old, &new) {

@@ -1,8 +1,8 @@
 //! Single decisions in situations that the model does not produce.
 
 use operator::plan::{
-    Cluster, DesiredState, ObservedState, Pod, Problem, Record, Recovery, Stage, Step, Task,
-    Template, Volume, plan,
+    Cluster, DesiredState, Erased, Failure, ObservedState, Pod, Problem, Record, Recovery, Stage,
+    Step, Task, Template, Volume, plan,
 };
 use raftlab_types::Server;
 
@@ -161,4 +161,32 @@ fn a_new_cluster_can_shrink_to_fit_its_quota_of_volumes() {
         }
         assert_eq!(record(&mut observed).founders, last_allowed);
     }
+}
+
+#[test]
+fn silent_voters_are_no_reason_for_a_recovery() {
+    for size in [2, 3] {
+        let (mut observed, mut desired) = stopped_cluster(size);
+        for server in (1..=size).map(Server) {
+            expect_start(&mut observed, &desired, server);
+            record(&mut observed).disks.insert(server, 1);
+        }
+        observed.erased.insert(Server(1), Erased::NeedsOthers);
+        desired.recover = Some(Server(2));
+        assert!(matches!(plan(&observed, &desired), Step::Wait(_)));
+    }
+}
+
+#[test]
+fn a_slow_start_does_not_skip_the_backup() {
+    let (mut observed, mut desired) = stopped_cluster(1);
+    expect_start(&mut observed, &desired, Server(1));
+    for pod in observed.pods.values_mut() {
+        *pod = Pod { failure: Some(Failure::Stuck), running: false, ready: false, ..pod.clone() };
+    }
+    desired.template.image = "next".to_owned();
+    assert!(matches!(plan(&observed, &desired), Step::Wait(_)));
+
+    desired.backup = false;
+    assert_eq!(plan(&observed, &desired), Step::CheckImage);
 }
