@@ -326,14 +326,10 @@ impl Command {
     }
 }
 
-/// Reports global options that the command does not use. They are an error only if the result would
-/// be wrong, because scripts pass the same options to every command.
-fn check_options(Arguments { consistency, trace, command, .. }: &Arguments) -> Result<(), Failure> {
+/// Warns about global options that the command does not use. They are no error, because scripts pass
+/// the same options to every command.
+fn warn_about_options(Arguments { consistency, trace, command, .. }: &Arguments) {
     if *consistency != Consistency::Strong && !command.uses_consistency() {
-        if matches!(command, Command::Load(_)) {
-            let reason = "`kv load` measures only strong reads. Omit --consistency";
-            return Err(Failure::Usage(reason.to_owned()));
-        }
         eprintln!(
             "warning: --consistency has no effect here. It applies to `get` of one key, to listing \
              or exporting current keys, to `service list`, and to `elect` without a value"
@@ -342,11 +338,10 @@ fn check_options(Arguments { consistency, trace, command, .. }: &Arguments) -> R
     if trace.is_some() && !command.can_trace() {
         eprintln!("{UNUSED_TRACE_WARNING}");
     }
-    Ok(())
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    check_options(&arguments)?;
+    warn_about_options(&arguments);
     let Arguments { servers, cluster: name, tls, user, timeout, consistency, trace, command } =
         arguments;
 

@@ -32,12 +32,16 @@ pub(crate) async fn transfer(requester: &Requester, to: Option<Server>) -> Resul
 
 /// Lets the leader choose its successor, and returns that server.
 pub(crate) async fn replace_leader(requester: &Requester) -> Result<Server, Failure> {
-    let first_leader = OnceCell::new();
-    let attempt = async |node: &NodeClient| match node.status(context()).await?.leader {
-        None => Ok(Err(NodeError::NoLeader)),
+    let first_status = OnceCell::new();
+    let attempt = async |node: &NodeClient| {
+        let status = node.status(context()).await?;
+        let Some(leader) = status.leader else { return Ok(Err(NodeError::NoLeader)) };
         // A repeated request would depose the successor too.
-        Some(leader) if leader != *first_leader.get_or_init(|| leader) => Ok(Ok(leader)),
-        Some(_) => node.transfer(context(), None).await,
+        let first = first_status.get_or_init(|| status.clone());
+        if status.term > first.term && status.leader != first.leader {
+            return Ok(Ok(leader));
+        }
+        node.transfer(context(), None).await
     };
     requester.ask(attempt).await
 }

@@ -1,7 +1,7 @@
 //! The address of a `kv service run`, which other instances may take over and hand back.
 //!
-//! Invariant: an instance does not restore an address that has been deregistered since it started.
-//! It may be paused between any two requests, so each write has a condition.
+//! Invariant: an instance does not restore an address whose last deletion was announced, or left
+//! its lease alive. It may be paused between any two requests, so each write has a condition.
 
 use crate::Failure;
 use crate::requester::Requester;
@@ -43,7 +43,7 @@ impl Registration<'_> {
     pub(crate) async fn keep(&self, registered_at: Revision) -> ! {
         let mut state = State::Registered;
         let mut from = Some(registered_at + 1);
-        while state != State::Deregistered {
+        loop {
             match self.follow(state, from).await {
                 Ok((new_state, next)) => {
                     state = new_state;
@@ -58,7 +58,6 @@ impl Registration<'_> {
                 }
             }
         }
-        std::future::pending().await
     }
 
     /// Acts on the next events. Returns the state after them, and the revision to continue at.
@@ -83,19 +82,26 @@ impl Registration<'_> {
 
         for event in &events {
             state = self.state_after(state, event).await?;
-            if state == State::Deregistered {
-                // This instance may have restored the address before it saw this event.
-                let delete = Operation::Delete(Delete { keys, previous: false });
-                self.write_if(Operand::Lease(self.lease), delete).await?;
-                break;
-            }
+        }
+        if state == State::Deregistered && !events.is_empty() {
+            // This instance may have restored the address before it saw these events.
+            let delete = Operation::Delete(Delete { keys, previous: false });
+            self.write_if(Operand::Lease(self.lease), delete).await?;
         }
         Ok((state, next))
     }
 
     async fn state_after(&self, state: State, event: &Event) -> Result<State, Failure> {
         Ok(match event {
-            Event::Put(pair, Some(previous)) if pair.lease == previous.lease => State::Leaving,
+            Event::Put(pair, Some(previous))
+                if pair.lease == previous.lease && pair.value == previous.value =>
+            {
+                State::Leaving
+            }
+            // Only somebody else's registration ends a deregistration.
+            Event::Put(pair, _) if state == State::Deregistered && pair.lease == self.lease => {
+                state
+            }
             Event::Put(..) => State::Registered,
             Event::Delete(_, _, Some(deleted)) if state != State::Leaving && deleted.lease != 0 => {
                 // Earlier versions and plain deletes announce nothing, but they leave the lease.

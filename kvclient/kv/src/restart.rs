@@ -171,8 +171,7 @@ impl Restart<'_> {
     }
 }
 
-/// Runs the user's command, and kills it after `timeout`. It stays in this process group, because
-/// `ssh` and `sudo` may need the terminal.
+/// Runs the user's command, and gives up after `timeout`. Killing it could leave its server down.
 async fn execute(command: &[String], timeout: Duration) -> anyhow::Result<()> {
     let command_line = command.join(" ");
     let child = Command::new(&command[0]).args(&command[1..]).spawn();
@@ -188,13 +187,9 @@ async fn execute(command: &[String], timeout: Duration) -> anyhow::Result<()> {
         }
     }
 
-    let outcome = match child.kill() {
-        Ok(()) => "was killed".to_owned(),
-        Err(error) => format!("cannot be killed: {error}"),
-    };
     bail!(
-        "`{command_line}` did not finish within {} (--timeout), and {outcome}. The restart may \
-         still be in progress",
-        humantime::format_duration(timeout)
+        "`{command_line}` did not finish within {} (--timeout), and is still running as process {}",
+        humantime::format_duration(timeout),
+        child.id()
     )
 }

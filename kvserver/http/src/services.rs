@@ -116,8 +116,8 @@ pub(crate) async fn deregister(
     let (name, address) = parse_address(path)?;
     let announcement = services::announce_deregistration(&name, &address);
     match app.await_response(app.node.execute(context(), announcement)).await? {
-        // A full store still accepts the deletion.
-        Ok(_) | Err(NodeError::NoSpace) => {}
+        // A full store still accepts the deletion, and a denial should name the deletion.
+        Ok(_) | Err(NodeError::NoSpace | NodeError::Auth(_)) => {}
         Err(error) => return Err(error.into()),
     }
 

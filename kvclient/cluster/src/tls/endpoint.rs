@@ -52,7 +52,11 @@ pub struct Files {
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("cannot read {}: {why}. If the cluster has no certificates yet, create them with `kv tls init`", path.display())]
+    #[error(
+        "cannot read {}: {why}. If the cluster has no certificates yet, create them with `kv tls \
+         init`",
+        path.display()
+    )]
     Unreadable {
         /// The file.
         path: PathBuf,

@@ -218,8 +218,8 @@ impl Health {
             Stage::Checking | Stage::Returning => Some(JUST_STARTED_REASON.to_owned()),
             Stage::Excluded => Some(address_book.exclusion_reason.borrow().clone()),
             Stage::Member if *address_book.removed.borrow() => Some(format!(
-                "{0} has been removed from the cluster; stop it and delete its data, or add it \
-                 again with `kv cluster join {0}`",
+                "{0} has been removed from the cluster; keep its data until the others have all \
+                 keys and accept writes, or add it again with `kv cluster join {0}`",
                 address_book.me()
             )),
             Stage::Member => None,
@@ -275,9 +275,9 @@ impl Health {
         if has_campaigned && missing.len() * 2 >= members.voters().len() {
             message += &format!(
                 ". There is no quorum without {}. Check them with `kv status`, and start any that \
-                 are down with the data directories they last used. If those are lost for good, use \
-                 `kvserver recover` to create a new cluster from this server's data, or `kv \
-                 --consistency stale export` to export its keys",
+                 are down with the data directories they last used. If those are lost for good, save \
+                 this server's keys with `kv --consistency stale export`, or stop it and run \
+                 `kvserver recover` with its settings to create a new cluster",
                 format_servers(&missing)
             );
         }

@@ -218,5 +218,8 @@ fn join_command(settings: &Settings, servers: &[String]) -> String {
     if let Some(replaced) = settings.replaces {
         command += &format!(" --instead-of {replaced}");
     }
+    if settings.tls.is_some() {
+        command += " --tls DIR";
+    }
     format!("{command} --servers {}", servers.join(","))
 }

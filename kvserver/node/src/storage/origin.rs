@@ -149,13 +149,17 @@ fn directory_options(settings: &Settings) -> String {
     let id = settings.me.to_string();
     let address = settings.members.get(&settings.me).unwrap_or(&settings.listen);
     let node = format!("{id}={address}");
-    let data = settings.data.parent().unwrap_or(&settings.data).to_string_lossy();
-    let options = [
+    let root = settings.data.parent().unwrap_or(&settings.data);
+    let data = root.to_string_lossy();
+    let mut options = vec![
         ["--id", id.as_str()],
-        ["--cluster-nodes", node.as_str()],
         ["--cluster-name", settings.cluster.as_str()],
         ["--storage-data", &*data],
     ];
+    // A server that manages its certificates has stored its address with them.
+    if !settings.tls.as_ref().is_some_and(|tls| tls.certificate.starts_with(root.join("tls"))) {
+        options.push(["--cluster-nodes", node.as_str()]);
+    }
     // This fails only for a null character, which no path contains.
     shlex::try_join(options.concat()).unwrap_or_default()
 }

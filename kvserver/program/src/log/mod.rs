@@ -29,8 +29,6 @@ pub(crate) struct Settings {
     pub(crate) folder: Option<Folder>,
     /// Whether each line is a JSON object.
     pub(crate) json: bool,
-    /// Whether audit records are logged at any level.
-    pub(crate) audit: bool,
 }
 
 /// A directory for log files.
@@ -98,7 +96,7 @@ fn now() -> impl fmt::Display {
 }
 
 /// Starts logging with these settings.
-pub(crate) fn start(Settings { level, folder, json, .. }: &Settings) -> Result<Log, Failure> {
+pub(crate) fn start(Settings { level, folder, json }: &Settings) -> Result<Log, Failure> {
     let level = *level;
     let file = folder.as_ref().map(LogFile::open).transpose()?;
 

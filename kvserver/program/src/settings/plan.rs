@@ -251,7 +251,6 @@ impl Settings {
     fn log_settings(&self, me: Server) -> log::Settings {
         log::Settings {
             level: self.parsed("log.level"),
-            audit: self.is_on("log.audit"),
             folder: self.path("log.folder").map(|folder| log::Folder {
                 path: folder.join(me.to_string()),
                 days: self.parsed("log.days"),

@@ -154,7 +154,7 @@ pub(crate) fn unused_options_are_reported(cluster: &mut Cluster) {
         ("--trace . txn {}", 0, true),
         ("--consistency stale list", 0, false),
         ("--consistency stale lease list", 0, true),
-        ("--consistency leader load --operations 1", 2, true),
+        ("--consistency leader load --operations 1 --clients 1 --mix get=1", 0, true),
     ] {
         let words: Vec<&str> = line.split(' ').collect();
         let (actual, _, error) = cluster.kv(&words, "");

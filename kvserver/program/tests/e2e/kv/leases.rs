@@ -115,10 +115,10 @@ fn a_paused_service_distinguishes_a_deregistration_from_an_expiry() {
         service.signal(SIGCONT);
     }
 
-    wait_until("the expired address is back", || kv("service list").contains("c:1"));
+    wait_until("the expired addresses are back", || kv("service list").contains("b:1\nweb\tc:1"));
     kv("lease grant 1");
     wait_until("a second has passed", || kv("lease list").lines().count() == 3);
-    assert_eq!(kv("service list"), "web\tc:1\n");
+    assert_eq!(kv("service list"), "web\tb:1\nweb\tc:1\n");
 }
 
 pub(crate) fn services_are_registered_until_their_lease_expires(cluster: &mut Cluster) {

@@ -49,8 +49,13 @@ pub(crate) fn the_first_failure_ends_the_restart(cluster: &mut Cluster) {
     assert_fails(cluster, &["true"], 2, "Add {server} or {host}");
     assert_fails(cluster, &["false", "{server}"], 3, "failed (exit status: 1). Not restarted: s");
     assert_fails(cluster, &["true", "{server}"], 3, "its process is still the same");
-    let hanging = ["sh", "-c", "exec sleep 30", "{server}"];
-    assert_fails(cluster, &hanging, 3, "did not finish within 5s (--timeout), and was killed");
+    let hanging = ["sh", "-c", "exec sleep 30 >/dev/null 2>&1", "{server}"];
+    assert_fails(
+        cluster,
+        &hanging,
+        3,
+        "did not finish within 5s (--timeout), and is still running",
+    );
     cluster.stop(3);
     assert_fails(cluster, &["touch", "{server}"], 3, "cannot restart");
     assert_eq!(cluster.folder().join("below").read_dir().expect("the directory exists").count(), 0);
