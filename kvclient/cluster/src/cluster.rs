@@ -4,14 +4,13 @@
 //! server is tried.
 
 use crate::auth::Credentials;
+use crate::expiries::Expiries;
 use crate::handshake::{ANONYMOUS_CLIENT, Handshake, Hello, Purpose};
-use crate::lease::Expiries;
 use crate::probe::STATUS_TIMEOUT;
 use crate::protocol::{ClientIdLease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
-use crate::refusal::AttemptError;
-use crate::retry::{Failures, RequestError, cutoff};
+use crate::refusal::{AttemptError, Failures, RequestError, describe_rpc_error};
 use crate::rotation::Rotation;
-use crate::store_client::RESPONSE_TIMEOUT;
+use crate::timeouts::{RESPONSE_TIMEOUT, cutoff};
 use crate::tls::Tls;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
@@ -19,7 +18,7 @@ use futures::{Stream, StreamExt};
 use kvclient::{KvClient, Patience};
 use labrpc::real::{HostOptions, RealHost};
 use labrpc::schema::Node;
-use labrpc::tcp::{self, Connection, Unreachable};
+use labrpc::tcp::{self, Connection};
 use labrpc::{End, Host, context};
 use portable_tokio::time::{Instant, timeout, timeout_at};
 use raftlab_types::Op;
@@ -90,19 +89,6 @@ pub struct Cluster {
     /// The time by which all requests end, whatever their timeout.
     pub(crate) shared_deadline: Cell<Option<Instant>>,
     pub(crate) expiries: Expiries,
-}
-
-/// Returns a user-facing description of a failed call.
-pub fn describe_rpc_error(error: &RpcError) -> String {
-    match error {
-        RpcError::Send(error) => match error.downcast_ref::<Unreachable>() {
-            Some(Unreachable { why: cause, .. }) => cause.to_string(),
-            None => error.to_string(),
-        },
-        RpcError::Server(error) => error.detail.clone(),
-        RpcError::DeadlineExceeded => "request timed out".to_owned(),
-        RpcError::Shutdown | RpcError::Channel(_) => "connection closed by the server".to_owned(),
-    }
 }
 
 impl Cluster {
@@ -234,7 +220,7 @@ impl Cluster {
         };
         let mut probes = self.rotation.attempts(&probe, Some(RETRY_DELAY));
 
-        let mut failures = Failures::new(self);
+        let mut failures = Failures::new(self.nodes());
         // A request that is sent at the deadline would have an unknown outcome for nothing.
         while let Ok(Some((index, probe))) = timeout_at(deadline, probes.next()).await
             && Instant::now() < deadline

@@ -8,7 +8,7 @@
 //! extension, which is ignored by versions that do not understand it.
 
 use crate::auth::Credentials;
-use crate::store_client::RESPONSE_TIMEOUT;
+use crate::timeouts::RESPONSE_TIMEOUT;
 use crate::tls::{ANY_SERVER, PeerCertificate, Tls, explain_tls_error, reject_tls, server_name};
 use labrpc::schema::Node;
 use labrpc::tcp::{Connector, Stream};

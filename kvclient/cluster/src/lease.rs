@@ -1,81 +1,15 @@
 //! Keeps a lease alive while some work runs, and revokes it afterwards.
 
-use crate::client::{Cause, Error};
-use crate::retry::{RequestError, cutoff};
-use crate::store_client::{Failure, MAX_TIMEOUT, StoreClient};
-use kv_store::{CommandError, LeaseId};
+use crate::store_client::{Failure, StoreClient};
+use kv_store::LeaseId;
 use portable_tokio::sync::Notify;
 use portable_tokio::time::{Instant, sleep_until, timeout, timeout_at};
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::Cell;
 use std::time::Duration;
 
 const RENEWALS_PER_TTL: u32 = 6;
 /// How long finished work waits for its lease to be revoked. The lease expires anyway.
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the first renewal may take if the lease's expiry is unknown: less than the shortest TTL.
-const UNKNOWN_LEASE_TIMEOUT: Duration = Duration::from_millis(900);
-
-/// The earliest times at which the leases that a client has granted or renewed can expire.
-#[derive(Default)]
-pub(crate) struct Expiries {
-    by_lease: RefCell<BTreeMap<LeaseId, Instant>>,
-    /// The number of entries at which those in the past are removed.
-    prune_at: Cell<usize>,
-}
-
-impl Expiries {
-    /// Notes the TTL that a request has obtained. It counts from when the request was sent.
-    pub(crate) fn record(&self, lease: LeaseId, sent_at: Instant, seconds: i64) {
-        let mut by_lease = self.by_lease.borrow_mut();
-        if by_lease.len() >= self.prune_at.get() {
-            by_lease.retain(|_, expiry| *expiry > sent_at);
-            self.prune_at.set(2 * by_lease.len());
-        }
-        let ttl = Duration::from_secs(seconds.unsigned_abs()).min(MAX_TIMEOUT);
-        by_lease.insert(lease, sent_at + ttl);
-    }
-
-    pub(crate) fn forget(&self, lease: LeaseId) {
-        self.by_lease.borrow_mut().remove(&lease);
-    }
-
-    /// Returns when to give up on a first renewal that starts now: halfway to the expiry.
-    fn renewal_deadline(&self, lease: LeaseId) -> Instant {
-        let now = Instant::now();
-        match self.by_lease.borrow().get(&lease) {
-            Some(expiry) if *expiry > now => cutoff(*expiry, Duration::MAX),
-            // Another client may have granted or renewed it.
-            _ => now + UNKNOWN_LEASE_TIMEOUT,
-        }
-    }
-}
-
-/// Implements [`Client::keep_alive`](crate::client::Client::keep_alive). It is public so that it
-/// can run in a simulation.
-#[doc(hidden)]
-pub async fn keep_alive(client: &StoreClient, lease: LeaseId) -> Error {
-    let deadline = client.cluster.expiries.renewal_deadline(lease);
-    let held = loop {
-        let sent_at = Instant::now();
-        match timeout_at(deadline, client.try_renew(lease)).await {
-            Ok(Ok(Ok(seconds))) => {
-                break HeldLease::new(lease, Duration::from_secs(seconds.unsigned_abs()), sent_at);
-            }
-            Ok(Ok(Err(error))) => return Error::refused(error),
-            Ok(Err(RequestError::Failed(_))) if Instant::now() < deadline => {}
-            Ok(Err(error)) => return error.into(),
-            Err(_) => {
-                let reason = "the lease could not be renewed in time, and may expire";
-                return Cause::Unavailable(reason.to_owned()).into();
-            }
-        }
-    };
-    match held.keep_alive(client, "contact with the cluster").await {
-        Failure::No(_) => Error::refused(CommandError::NoLease),
-        failure => Error::from_read(failure),
-    }
-}
 
 /// A lease that is renewed six times per TTL period. It counts as lost if it cannot be renewed for
 /// half of its TTL, which leaves the other half for ending the work.
@@ -90,7 +24,7 @@ pub struct HeldLease {
 }
 
 impl HeldLease {
-    fn new(id: LeaseId, ttl: Duration, renewed_at: Instant) -> HeldLease {
+    pub(crate) fn new(id: LeaseId, ttl: Duration, renewed_at: Instant) -> HeldLease {
         HeldLease { id, ttl, renewed_at: Cell::new(renewed_at), renewal: Notify::new() }
     }
 
@@ -140,7 +74,7 @@ impl HeldLease {
     }
 
     /// Renews the lease periodically until it is lost, then returns the reason.
-    async fn keep_alive(&self, client: &StoreClient, subject: &str) -> Failure {
+    pub(crate) async fn keep_alive(&self, client: &StoreClient, subject: &str) -> Failure {
         let mut sent_at = self.renewed_at.get();
         loop {
             // Count from the last request, as the deadline does: its reply may have been slow.

@@ -13,6 +13,7 @@ pub mod backup;
 pub mod client;
 mod cluster;
 mod deprecated;
+mod expiries;
 pub mod handshake;
 mod hidden;
 pub mod join;
@@ -27,6 +28,7 @@ mod rotation;
 pub mod services;
 mod single_write;
 mod store_client;
+mod timeouts;
 pub mod tls;
 pub mod tolerance;
 #[doc(hidden)]
@@ -34,11 +36,13 @@ pub mod trace;
 pub mod transfer;
 
 pub use crate::tls::{Expiry, Files, Tls, TlsError, certificates, server_name};
-pub use cluster::{Cluster, ClusterError, Options, describe_rpc_error};
+pub use cluster::{Cluster, ClusterError, Options};
 pub use hidden::HiddenPairs;
 pub use protocol::{NodeClient, parse_server_id, resolve_server_name};
+pub use refusal::describe_rpc_error;
 pub use single_write::Reservation;
-pub use store_client::{Failure, RESPONSE_TIMEOUT, StoreClient};
+pub use store_client::{Failure, StoreClient};
+pub use timeouts::RESPONSE_TIMEOUT;
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]

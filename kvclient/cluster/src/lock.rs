@@ -6,7 +6,8 @@
 
 use crate::lease::HeldLease;
 use crate::protocol::Consistency;
-use crate::store_client::{Failure, MAX_TIMEOUT, RESPONSE_TIMEOUT, StoreClient};
+use crate::store_client::{Failure, StoreClient};
+use crate::timeouts::{MAX_TIMEOUT, RESPONSE_TIMEOUT};
 use kv_store::{
     Answer, Bytes, Command, Compare, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put,
     Read, Relation, Revision, Txn,

@@ -2,7 +2,7 @@
 //! for its status, however many they are.
 
 use crate::protocol::NodeClient;
-use crate::store_client::RESPONSE_TIMEOUT;
+use crate::timeouts::RESPONSE_TIMEOUT;
 use labrpc::context;
 use portable_tokio::sync::watch;
 use portable_tokio::task::spawn_local;

@@ -1,9 +1,9 @@
 //! Decides what a failed attempt means: whether another server, or a later attempt, may succeed.
 
-use crate::cluster::describe_rpc_error;
-use crate::protocol::NodeError;
+use crate::protocol::{NodeClient, NodeError};
 use kv_store::auth::AuthError;
 use labrpc::tcp::Unreachable;
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use tarpc::client::RpcError;
 
@@ -100,5 +100,78 @@ impl NodeError {
             Self::NoLeader | Self::Unknown | Self::NoSpace => false,
             Self::Busy | Self::UnderWay | Self::Stopping => false,
         }
+    }
+}
+
+/// Why a request has no result.
+pub(crate) enum RequestError<'a> {
+    /// A server refused it, and the others would too.
+    Refused(NodeError),
+    /// No server has executed it.
+    Failed(Failures<'a>),
+}
+
+/// The last error of each server.
+pub(crate) struct Failures<'a> {
+    nodes: &'a [(String, NodeClient)],
+    by_index: BTreeMap<usize, AttemptError>,
+}
+
+impl<'a> Failures<'a> {
+    pub(crate) fn new(nodes: &'a [(String, NodeClient)]) -> Failures<'a> {
+        Failures { nodes, by_index: BTreeMap::new() }
+    }
+
+    pub(crate) fn record(&mut self, index: usize, error: AttemptError) {
+        // A timeout says less than an earlier error.
+        if !matches!(error, AttemptError::TimedOut) {
+            self.by_index.insert(index, error);
+        }
+    }
+
+    /// Whether every server has failed.
+    pub(crate) fn are_complete(&self) -> bool {
+        self.by_index.len() == self.nodes.len()
+    }
+
+    pub(crate) fn are_permanent(&self) -> bool {
+        self.are_complete() && self.by_index.values().all(AttemptError::is_permanent)
+    }
+
+    /// Returns the refusal of a server that has understood the request.
+    pub(crate) fn refusal(&self) -> Option<NodeError> {
+        self.by_index.values().rev().find_map(|error| match error {
+            AttemptError::Refused(error) => Some(error.clone()),
+            _ => None,
+        })
+    }
+
+    /// Returns each server's address and error.
+    pub(crate) fn reasons(&self) -> Vec<(String, String)> {
+        let mut reasons = Vec::new();
+        for (index, (address, _)) in self.nodes.iter().enumerate() {
+            let error = self.by_index.get(&index).unwrap_or(&AttemptError::TimedOut);
+            reasons.push((address.clone(), error.to_string()));
+        }
+        reasons
+    }
+
+    pub(crate) fn message(&self) -> String {
+        let reasons: Vec<_> =
+            self.reasons().iter().map(|(address, reason)| format!("{address}: {reason}")).collect();
+        format!("no server could execute the request: {}", reasons.join("; "))
+    }
+}
+
+/// Returns a user-facing description of a failed call.
+pub fn describe_rpc_error(error: &RpcError) -> String {
+    match error {
+        RpcError::Send(error) => match error.downcast_ref::<Unreachable>() {
+            Some(Unreachable { why: cause, .. }) => cause.to_string(),
+            None => error.to_string(),
+        },
+        RpcError::Server(error) => error.detail.clone(),
+        RpcError::DeadlineExceeded => "request timed out".to_owned(),
+        RpcError::Shutdown | RpcError::Channel(_) => "connection closed by the server".to_owned(),
     }
 }

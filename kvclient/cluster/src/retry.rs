@@ -5,80 +5,11 @@
 //! server, or too long for a silent one.
 
 use crate::cluster::{Cluster, ClusterError};
-use crate::protocol::NodeError;
-use crate::refusal::AttemptError;
-use crate::store_client::{MAX_TIMEOUT, RETRY_DELAY};
+use crate::refusal::{AttemptError, Failures, RequestError};
+use crate::timeouts::{MAX_TIMEOUT, RETRY_DELAY};
 use futures::StreamExt;
 use portable_tokio::time::{Instant, timeout_at};
-use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// Why a request has no result.
-pub(crate) enum RequestError<'a> {
-    /// A server refused it, and the others would too.
-    Refused(NodeError),
-    /// No server has executed it.
-    Failed(Failures<'a>),
-}
-
-/// The last error of each server.
-pub(crate) struct Failures<'a> {
-    cluster: &'a Cluster,
-    by_index: BTreeMap<usize, AttemptError>,
-}
-
-impl<'a> Failures<'a> {
-    pub(crate) fn new(cluster: &'a Cluster) -> Failures<'a> {
-        Failures { cluster, by_index: BTreeMap::new() }
-    }
-
-    pub(crate) fn record(&mut self, index: usize, error: AttemptError) {
-        // A timeout says less than an earlier error.
-        if !matches!(error, AttemptError::TimedOut) {
-            self.by_index.insert(index, error);
-        }
-    }
-
-    /// Whether every server has failed.
-    pub(crate) fn are_complete(&self) -> bool {
-        self.by_index.len() == self.cluster.nodes().len()
-    }
-
-    pub(crate) fn are_permanent(&self) -> bool {
-        self.are_complete() && self.by_index.values().all(AttemptError::is_permanent)
-    }
-
-    /// Returns the refusal of a server that has understood the request.
-    pub(crate) fn refusal(&self) -> Option<NodeError> {
-        self.by_index.values().rev().find_map(|error| match error {
-            AttemptError::Refused(error) => Some(error.clone()),
-            _ => None,
-        })
-    }
-
-    /// Returns each server's address and error.
-    fn reasons(&self) -> Vec<(String, String)> {
-        let mut reasons = Vec::new();
-        for (index, (address, _)) in self.cluster.nodes().iter().enumerate() {
-            let error = self.by_index.get(&index).unwrap_or(&AttemptError::TimedOut);
-            reasons.push((address.clone(), error.to_string()));
-        }
-        reasons
-    }
-
-    pub(crate) fn message(&self) -> String {
-        let reasons: Vec<_> =
-            self.reasons().iter().map(|(address, reason)| format!("{address}: {reason}")).collect();
-        format!("no server could execute the request: {}", reasons.join("; "))
-    }
-}
-
-/// Returns when a request that has a usable response stops waiting for the other servers. This
-/// leaves at least half of the time for its next steps.
-pub(crate) fn cutoff(deadline: Instant, max_wait: Duration) -> Instant {
-    let now = Instant::now();
-    now + max_wait.min(deadline.saturating_duration_since(now) / 2)
-}
 
 impl Cluster {
     /// Makes all later requests end by this time, because they are steps of one command.
@@ -107,7 +38,7 @@ impl Cluster {
         attempt: impl AsyncFn(usize) -> Result<T, AttemptError>,
         give_up: impl Fn(&Failures<'_>) -> bool,
     ) -> Result<T, RequestError<'_>> {
-        let mut failures = Failures::new(self);
+        let mut failures = Failures::new(self.nodes());
         let mut results = self.rotation.attempts(&attempt, Some(RETRY_DELAY));
         while let Ok(Some((index, result))) = timeout_at(deadline, results.next()).await {
             // A server that refuses is still a better first choice than a silent one.

@@ -13,7 +13,7 @@
 
 use crate::probe::Probe;
 use crate::protocol::NodeClient;
-use crate::store_client::RESPONSE_TIMEOUT;
+use crate::timeouts::RESPONSE_TIMEOUT;
 use futures::stream::{FuturesUnordered, poll_fn};
 use futures::{Stream, StreamExt};
 use portable_tokio::sync::{Mutex, MutexGuard};

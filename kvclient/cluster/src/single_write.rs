@@ -7,8 +7,7 @@
 use crate::cluster::{Cluster, ClusterError, Options, client_hello, connection, tcp_options};
 use crate::handshake::{self, ANONYMOUS_CLIENT, ClientExtension, Purpose};
 use crate::protocol::{Check, ClientIdLease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
-use crate::refusal::AttemptError;
-use crate::retry::RequestError;
+use crate::refusal::{AttemptError, RequestError};
 use futures::FutureExt;
 use kvclient::protocol::{KvCall, KvOutcome, KvRpcClient, Op, Refusal, Request, Response, Server};
 use kvclient::{KvError, Patience};

@@ -4,8 +4,8 @@
 use crate::auth::AuthRequest;
 use crate::cluster::{Cluster, NEXT_RESPONSE_TIMEOUT, Options};
 use crate::protocol::{Consistency, Events, NodeClient, NodeError};
-use crate::refusal::AttemptError;
-use crate::retry::{Failures, RequestError, cutoff};
+use crate::refusal::{AttemptError, Failures, RequestError};
+use crate::timeouts::{MAX_TIMEOUT, RESPONSE_TIMEOUT, RETRY_DELAY, cutoff};
 use kv_store::auth::AuthError;
 use kv_store::{Answer, Command, CommandError, Keys, LeaseId, Read, Revision};
 use kvclient::KvError;
@@ -17,12 +17,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tarpc::client::RpcError;
 
-/// How long a request waits for one server at most, before it also tries the next.
-pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longer timeouts, such as `Duration::MAX`, could overflow a deadline.
-pub(crate) const MAX_TIMEOUT: Duration = Duration::from_secs(u32::MAX as u64);
-/// Delay before a server is tried again.
-pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Maximum time that a server may hold a watch request before responding.
 const WATCH_TIMEOUT_MS: u64 = 4_000;
 

@@ -1,7 +1,7 @@
 //! The errors of a [`Client`](super::Client).
 
 use crate::protocol::NodeError;
-use crate::retry::RequestError;
+use crate::refusal::RequestError;
 use crate::store_client::Failure;
 use kv_store::CommandError;
 

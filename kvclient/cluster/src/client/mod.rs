@@ -1,6 +1,7 @@
 //! The client for Rust programs. `kvserver/manual/rust.md` has examples.
 
 mod error;
+mod keep_alive;
 mod watch;
 mod worker;
 
@@ -8,6 +9,8 @@ pub use crate::auth::Credentials;
 pub use crate::cluster::Options;
 pub use crate::tls::{Files, Tls};
 pub use error::{Cause, Error};
+#[doc(hidden)]
+pub use keep_alive::keep_alive;
 pub use kv_store::auth::{AuthError, Secret};
 pub use kv_store::{
     Answer, Bytes, CommandError, Compare, Delete, Done, Event, Field, Keys, LeaseId, Operand,
@@ -17,7 +20,6 @@ pub use watch::Watch;
 
 use crate::auth::keys_with_prefix;
 use crate::cluster::ClusterError;
-use crate::lease::keep_alive;
 use crate::protocol::{Consistency, MAX_REQUEST_BYTES, NodeClient};
 use crate::store_client::{Failure, StoreClient, random_lease_id};
 use kv_store::Command;

@@ -8,7 +8,10 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::Command;
 
-const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/etcd-3.5.30.db");
+fn backup() -> String {
+    let path = testkit::workspace_root().join("kvserver/program/tests/e2e/etcd-3.5.30.db");
+    path.display().to_string()
+}
 
 fn start_and_stop(command: &mut Command) {
     let mut server = Program::start(command);
@@ -20,7 +23,7 @@ fn start_and_stop(command: &mut Command) {
 fn shell(folder: &Path, line: &str) {
     let script = format!("kvserver() {{ \"$0\" \"$@\"; }}; {line}");
     let mut shell = command("sh");
-    shell.args(["-c", &script]).arg(testkit::built_program("kvserver")).env("BACKUP", BACKUP);
+    shell.args(["-c", &script]).arg(testkit::built_program("kvserver")).env("BACKUP", backup());
     let (code, _, error) = output(shell.current_dir(folder));
     assert_eq!(code, Some(0), "{line}: {error}");
 }
@@ -60,7 +63,7 @@ fn an_inaccessible_working_directory_is_reported() {
     for options in [&["restore", "-"][..], &["recover", "--yes"], &["adopt"], &SINGLE_SERVER] {
         let mut shell = command("sh");
         shell.args(["-c", &script]).arg(testkit::built_program("kvserver")).args(options);
-        let (code, _, error) = output(shell.env("BACKUP", BACKUP).current_dir(&folder));
+        let (code, _, error) = output(shell.env("BACKUP", backup()).current_dir(&folder));
         fs::set_permissions(&folder, PermissionsExt::from_mode(0o700)).expect("it is ours");
         assert!(code == Some(1) && error.contains("kv-data/s1: Permission denied"), "{error}");
     }
@@ -93,7 +96,7 @@ fn commands_that_would_lead_to_an_empty_or_unusable_server_are_refused() {
     for (options, code, expected) in [
         (&replacement[..], 2, "Pass `--cluster-join`"),
         (&["adopt"], 1, "contains no data"),
-        (&["restore", BACKUP, "--service=lab"], 2, "Remove service (--service)"),
+        (&["restore", &backup(), "--service=lab"], 2, "Remove service (--service)"),
     ] {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let mut program = Program::start(kvserver(options).current_dir(&folder));

@@ -2,7 +2,8 @@
 
 use super::Servers;
 use kv_cluster::StoreClient;
-use kv_cluster::lease::{keep_alive, with_lease};
+use kv_cluster::client::keep_alive;
+use kv_cluster::lease::with_lease;
 use labrpc::schema::Server;
 use scenario::Scenario;
 use std::time::Duration;
