@@ -15,6 +15,8 @@ use kube::core::Status;
 
 /// The reason that Kubernetes gives for a container that was killed for its memory.
 const OUT_OF_MEMORY: &str = "OOMKilled";
+/// The exit code of a container that has received SIGKILL.
+const KILLED: i32 = 137;
 /// A pod that is still pending after this many seconds may be replaced if the spec has changed.
 const START_SECONDS: i64 = 20;
 
@@ -303,6 +305,9 @@ fn exit_reason(state: &ContainerState) -> Option<&str> {
     // The output of a program that was killed does not say why.
     if reason == Some(OUT_OF_MEMORY) {
         return reason;
+    }
+    if termination.exit_code == KILLED {
+        return Some("it was killed by SIGKILL");
     }
     termination.message.as_deref().or(reason)
 }
