@@ -81,7 +81,7 @@ pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Fa
         && let Ok(members) = requester.cluster.members().await
     {
         let ttl = humantime::format_duration(ttl);
-        let servers = escape_line(&Vec::from_iter(members.into_values()).join(","));
+        let servers = escape_line(Vec::from_iter(members.into_values()).join(","));
         eprintln!(
             "Within {ttl}, run this on one new machine:\n  kvserver run --cluster-join {servers} \
              --cluster-token TOKEN"

@@ -29,7 +29,7 @@ stop_api_server() { [ -z "${api_server:-}" ] || kill -9 $api_server 2>/dev/null 
 again() { within 120 "$@"; }
 
 kubernetes_suite() {
-    local n file led pages cached watcher killer kinds
+    local n file led pages cached watcher killer kinds refills
     start_api_server || return 1
     k create namespace proof >/dev/null
     k get configmaps -n proof --watch --output-watch-events --no-headers >"$work/events" 2>"$work/watch.log" &
@@ -57,12 +57,17 @@ kubernetes_suite() {
     again k delete configmaps -n proof --all
     touch "$work/enough"
     wait $killer
+    # The API server drops a resource's watchers whenever it fills its cache again.
+    refills=$(k get --raw /metrics | awk '
+        /^apiserver_watch_cache_initializations_total.*"(configmaps|namespaces|secrets)"/ { refills += $2 - 1 }
+        END { print refills + 0 }')
     sleep 1
     kill $watcher
     stop_api_server
     kinds=$(awk '$2 ~ /^c[0-9]/ { print $1 }' "$work/events" | sort | uniq -c | tr -s ' \n' ' ')
     echo "kubernetes: $(wc -l <"$work/killed") leaders were killed; $objects objects, $pages in paginated lists; the watcher received$kinds"
-    echo "kubernetes: $cached consistent lists came from the watch cache"
+    echo "kubernetes: $cached consistent lists came from the watch cache, which was refilled $refills times"
+    [ "$refills" = 0 ] || return 1
     [ "$cached" = '0 of 0' ] || [ "${cached%% *}" != 0 ] || return 1
     [ "$pages" = $objects ] && [ "$kinds" = " $objects ADDED $objects DELETED $objects MODIFIED " ]
 }
