@@ -173,6 +173,8 @@ impl World {
             metrics: RefCell::default(),
             stop: RefCell::default(),
         });
+        // The disk of an earlier machine with this number may have been hung when it was removed.
+        machine.delay_syncs(Duration::ZERO);
         self.machines.borrow_mut().insert(number, machine.clone());
         machine
     }

@@ -29,13 +29,15 @@ pub(crate) const STORE_PREFIX: &str = "store";
 pub const RESULTS_DIR_VAR: &str = "RAFTLAB_TRACE_DIR";
 
 /// The profile settings for the fastest build that keeps the checks that `cargo test` enables.
-const OPTIMIZED_PROFILE: [&str; 6] = [
+const OPTIMIZED_PROFILE: [&str; 7] = [
     "inherits='release'",
     "codegen-units=1",
     "lto='fat'",
     "debug=false",
     "overflow-checks=true",
     "debug-assertions=true",
+    // As in `cargo test`. One of h2's assertions can fail if a connection's task is cancelled.
+    "package.'*'.debug-assertions=false",
 ];
 
 /// A cargo workspace, or a prebuilt starter.
