@@ -326,8 +326,8 @@ impl Command {
     }
 }
 
-/// Warns about global options that the command does not use. They are no error, because scripts pass
-/// the same options to every command.
+/// Warns about global options that the command does not use. This is not an error, because scripts
+/// pass the same options to every command.
 fn warn_about_options(Arguments { consistency, trace, command, .. }: &Arguments) {
     if *consistency != Consistency::Strong && !command.uses_consistency() {
         eprintln!(

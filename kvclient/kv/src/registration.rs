@@ -98,7 +98,7 @@ impl Registration<'_> {
             {
                 State::Leaving
             }
-            // Only somebody else's registration ends a deregistration.
+            // This instance's own late write does not cancel a deregistration.
             Event::Put(pair, _) if state == State::Deregistered && pair.lease == self.lease => {
                 state
             }

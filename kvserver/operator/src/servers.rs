@@ -116,7 +116,7 @@ impl Servers {
     /// later membership changes.
     pub(crate) fn cluster_state(&self) -> Option<ClusterState> {
         let participants = self.statuses.values().filter(|status| !status.removed);
-        // Nobody can depose a leader without other members, so another leader must not hide it.
+        // Prefer a leader that is its only member: it may have created a second cluster.
         let latest_status = participants.max_by_key(|status| {
             (leads_alone(status), status.role == Role::Leader, status.term, status.commit_index)
         })?;

@@ -40,8 +40,8 @@ impl Situation<'_> {
         None
     }
 
-    /// Returns a leader that denies having other members, although nobody asked to remove them. Its
-    /// disk may have been erased before it was recorded, or reverted to an older copy.
+    /// Returns a leader that reports no other voters, although the operator has not removed them.
+    /// Its disk may have been erased before it was recorded, or reverted to an older copy.
     pub(super) fn doubtful_leader(&self) -> Option<Server> {
         let is_missing = |server| self.has_left(server) && !self.record.removed.contains(&server);
         let is_doubtful = self.cluster.voters.len() == 1

@@ -415,6 +415,7 @@ impl World {
             );
         }
         let memory = if template.settings.is_empty() { Memory::Enough } else { Memory::TooLittle };
+
         let incarnation = &mut self.created_counts.entry(server).or_default().1;
         *incarnation += 1;
         self.pods.insert(
@@ -429,6 +430,7 @@ impl World {
             },
         );
         self.refused_pods.remove(&server);
+
         let broken_count = self.pods.values().filter(|pod| failure(pod.image).is_some()).count();
         assert!(
             self.voters.is_empty() || broken_count <= 1,

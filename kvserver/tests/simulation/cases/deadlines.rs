@@ -178,7 +178,7 @@ async fn a_deadline_is_not_spent_on_a_dead_connection(servers: &Servers) {
     let client = client(servers, 20_000);
     check(&client, &[Read], Outcome::Done).await;
 
-    // After so long, TCP would not try the old connection again before the deadline.
+    // After this outage, TCP would not retransmit on the old connection before the deadline.
     let set_cut = |cut| servers.world.sim.link(Node::Run, Server(1).into(), |link| link.cut = cut);
     set_cut(true);
     let heal = async {
