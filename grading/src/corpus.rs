@@ -2,8 +2,9 @@
 //! each.
 //!
 //! The id of a mutant or variant is its file name without the extension: `01-votes-twice`,
-//! `small-chunks`. Reading the corpus verifies that every edit applies to the workspace and every
-//! expected rule exists.
+//! `small-chunks`. The subfolders, one for each lab, have no meaning, and a file need not be in one.
+//! Reading the corpus verifies that every edit applies to the workspace and every expected rule
+//! exists.
 
 use crate::edit::{Change, Edit, Sources};
 use anyhow::{Context, anyhow, bail};
@@ -116,8 +117,8 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     let parts = parts_of_functions(files, &student_files);
 
     let mut mutants: BTreeMap<u32, Mutant> = BTreeMap::new();
-    for (id, mutant) in read::<Mutant>(files, MUTANTS_DIR)? {
-        let file_error = |error| invalid_file_error(MUTANTS_DIR, &id, error);
+    for Entry { id, path, content: mutant } in read::<Mutant>(files, MUTANTS_DIR)? {
+        let file_error = |error| invalid_file_error(path, error);
         let number = number(&id)
             .context(
                 "the file name must be at least two digits followed by words, for example \
@@ -196,8 +197,8 @@ fn check_part(part: &str, package: &str, scenarios: &Scenarios) -> anyhow::Resul
 pub fn variants(files: &Files) -> Result<Vec<Variant>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut variants = Vec::new();
-    for (id, variant) in read::<Variant>(files, VARIANTS_DIR)? {
-        let file_error = |error| invalid_file_error(VARIANTS_DIR, &id, error);
+    for Entry { id, path, content: variant } in read::<Variant>(files, VARIANTS_DIR)? {
+        let file_error = |error| invalid_file_error(path, error);
         check_package(&variant.package, &fingerprint::packages(files)).map_err(file_error)?;
         if variant.only_raft.is_some() && variant.package != DEFAULT_PACKAGE {
             let package = &variant.package;
@@ -211,35 +212,51 @@ pub fn variants(files: &Files) -> Result<Vec<Variant>, CliError> {
     Ok(variants)
 }
 
-pub(crate) fn invalid_file_error(folder: &str, id: &str, error: anyhow::Error) -> CliError {
-    CliError::usage(format!("{folder}/{id}.toml: {error:#}"))
+pub(crate) fn invalid_file_error(path: &str, error: anyhow::Error) -> CliError {
+    CliError::usage(format!("{path}: {error:#}"))
 }
 
-/// Reads every TOML file in a folder, keyed by id.
-pub(crate) fn read<T: DeserializeOwned>(
-    files: &Files,
+/// Returns the id of the mutant or variant at `path`, if that is a TOML file below `folder`.
+pub fn id_in<'a>(folder: &str, path: &'a str) -> Option<&'a str> {
+    let relative_path = path.strip_prefix(folder)?.strip_prefix('/')?;
+    relative_path.rsplit('/').next()?.strip_suffix(".toml")
+}
+
+/// Returns the ids of the files below a folder, without reading them.
+pub fn ids<'a>(files: &'a Files, folder: &str) -> BTreeSet<&'a str> {
+    files.keys().filter_map(|path| id_in(folder, path)).collect()
+}
+
+/// The file of a mutant or variant.
+pub(crate) struct Entry<'a, T> {
+    pub(crate) id: String,
+    pub(crate) path: &'a str,
+    pub(crate) content: T,
+}
+
+/// Reads every TOML file below a folder, ordered by id.
+pub(crate) fn read<'a, T: DeserializeOwned>(
+    files: &'a Files,
     folder: &str,
-) -> Result<BTreeMap<String, T>, CliError> {
-    let prefix = format!("{folder}/");
-    let mut items = BTreeMap::new();
+) -> Result<Vec<Entry<'a, T>>, CliError> {
+    let mut entries = BTreeMap::new();
     for (path, bytes) in files {
-        let Some(file_name) = path.strip_prefix(&prefix) else { continue };
-        let Some(id) = file_name.strip_suffix(".toml") else { continue };
-        let item = toml_edit::de::from_slice(bytes).map_err(|error| {
-            invalid_file_error(
-                folder,
-                id,
-                anyhow!("cannot read the file: {}", error.to_string().trim_end()),
-            )
+        let Some(id) = id_in(folder, path) else { continue };
+        let content = toml_edit::de::from_slice(bytes).map_err(|error| {
+            let cause = error.to_string();
+            invalid_file_error(path, anyhow!("cannot read the file: {}", cause.trim_end()))
         })?;
-        items.insert(id.to_owned(), item);
+        if let Some(other) = entries.insert(id, Entry { id: id.to_owned(), path, content }) {
+            let error = anyhow!("{} has the same name; rename or delete one of them", other.path);
+            return Err(invalid_file_error(path, error));
+        }
     }
-    if items.is_empty() {
+    if entries.is_empty() {
         return Err(CliError::usage(format!(
             "{folder} contains no .toml files, so there is nothing to run"
         )));
     }
-    Ok(items)
+    Ok(entries.into_values().collect())
 }
 
 /// Returns the number at the start of a mutant's id.

@@ -306,11 +306,8 @@ fn unmeasured_row(results: &Results, files: &Files) -> String {
     let mutants = flatten_batches(&results.mutants).into_iter().map(|mutant| &mutant.id);
     let variants = flatten_batches(&results.variants).into_iter().map(|variant| &variant.id);
     let measured: BTreeSet<&String> = mutants.chain(variants).collect();
-    let is_change = |path: &&String| {
-        [MUTANTS_DIR, VARIANTS_DIR].iter().any(|folder| path.starts_with(folder))
-            && path.ends_with(".toml")
-    };
-    match files.keys().filter(is_change).count().saturating_sub(measured.len()) {
+    let total = corpus::ids(files, MUTANTS_DIR).len() + corpus::ids(files, VARIANTS_DIR).len();
+    match total.saturating_sub(measured.len()) {
         0 => String::new(),
         count => {
             format!("| Planted bugs and alternatives that have no result yet | {count} | | |\n")

@@ -8,7 +8,7 @@
 
 pub mod import;
 
-use crate::corpus::{MUTANTS_DIR, Mutant, VARIANTS_DIR, Variant};
+use crate::corpus::{self, MUTANTS_DIR, Mutant, VARIANTS_DIR, Variant};
 use crate::json_lines::{Finding, Luck, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
 use anyhow::Context;
 use labs::error::CliError;
@@ -219,10 +219,11 @@ fn retain_results<T: NamedResult>(batches: &mut Vec<Batch<T>>, keep: impl Fn(&st
 
 /// Removes the results for mutants and variants whose files were deleted.
 pub fn drop_deleted(files: &Files, all_results: &mut ResultsByPackage) {
-    let exists = |folder: &str, id: &str| files.contains_key(&format!("{folder}/{id}.toml"));
+    let mutants = corpus::ids(files, MUTANTS_DIR);
+    let variants = corpus::ids(files, VARIANTS_DIR);
     for results in all_results.values_mut() {
-        retain_results(&mut results.mutants, |id| exists(MUTANTS_DIR, id));
-        retain_results(&mut results.variants, |id| exists(VARIANTS_DIR, id));
+        retain_results(&mut results.mutants, |id| mutants.contains(id));
+        retain_results(&mut results.variants, |id| variants.contains(id));
     }
 }
 

@@ -38,8 +38,8 @@ fn mutants_and_variants_are_parsed() {
             "grading/mutants/100-later.toml",
             VALID_HEADER.to_owned() + &edit_toml("drive", "yes", "no"),
         ),
-        ("grading/mutants/02-votes-twice.toml", format!("package = \"kvserver\"\n{source}")),
-        ("grading/variants/no-hint.toml", variant),
+        ("grading/mutants/lab3/02-votes-twice.toml", format!("package = \"kvserver\"\n{source}")),
+        ("grading/variants/lab2/ours/no-hint.toml", variant),
         ("grading/variants/README.md", "not a sheet".to_owned()),
     ]);
     let mutants = corpus::mutants(&files).expect("the mutants are valid");
@@ -107,6 +107,8 @@ fn invalid_file_names_are_rejected() {
         (&["votes"][..], "the file name must be at least two digits followed by words"),
         (&["1-votes"], "the file name must be at least two digits followed by words"),
         (&["01-votes", "01-again"], "grading/mutants/01-votes.toml: 01-again has the same number"),
+        (&["lab2/01-votes", "01-again"], "grading/mutants/lab2/01-votes.toml: 01-again has the same"),
+        (&["lab2/01-votes", "01-votes"], "grading/mutants/01-votes.toml has the same name"),
         (&[], "grading/mutants contains no .toml files, so there is nothing to run"),
     ] {
         let paths: Vec<String> =
@@ -115,6 +117,18 @@ fn invalid_file_names_are_rejected() {
             paths.iter().map(|path| (path.as_str(), source.clone())).collect();
         let error = corpus::mutants(&workspace(&sources)).expect_err(expected);
         assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
+    }
+}
+
+#[test]
+fn the_mutant_of_each_demo_exists() {
+    let files = crate::files();
+    let ids = corpus::ids(&files, MUTANTS_DIR);
+    for demo in &labs::demo::STORIES {
+        let story = labs::demo::Story::parse(demo.script).expect("the script is valid");
+        if let labs::demo::BugSource::Mutant(id) = story.bug_source {
+            assert!(ids.contains(&*id), "{id}");
+        }
     }
 }
 

@@ -277,7 +277,8 @@ fn ported_bugs_get_the_reports_of_their_originals() {
     let file: PortedFile = toml_edit::de::from_str(include_str!("ported.toml")).expect("valid");
     assert!(file.bug.len() >= 20);
     for PortedBug { mutant, old, new, test, seed, says } in file.bug {
-        assert!(testkit::workspace_root().join(format!("grading/mutants/{mutant}.toml")).is_file());
+        let original = format!("grading/mutants/lab2/{mutant}.toml");
+        assert!(testkit::workspace_root().join(original).is_file(), "{mutant}");
         let core = Python::with_edits(&[(&old, &new)]);
         let line = run_with(&PROGRAM.with_variable(COMMAND_VAR, &core.command()), &test, seed);
         assert_eq!(line.cause.map(|cause| cause.sentence), Some(says), "{mutant}");

@@ -2,6 +2,7 @@
 
 use crate::{expectation_finding, files, header, line, root, rule_finding};
 use grading::bench::Course;
+use grading::corpus::{self, MUTANTS_DIR, VARIANTS_DIR};
 use grading::generated::summary::Summary;
 use grading::json_lines::{
     Header, Line, Luck, MutantLine, MutantVerdict, VariantLine, VariantVerdict,
@@ -28,8 +29,8 @@ fn json_lines(lines: impl IntoIterator<Item = Line>) -> String {
 fn course_with_changes_in(text: &str) -> Course {
     let mut course = Course::discover().expect("a course");
     course.files.retain(|path, _| {
-        let name = path.strip_prefix("grading/mutants/").or(path.strip_prefix("grading/variants/"));
-        name.is_none_or(|name| text.contains(name.trim_end_matches(".toml")))
+        let id = corpus::id_in(MUTANTS_DIR, path).or(corpus::id_in(VARIANTS_DIR, path));
+        id.is_none_or(|id| text.contains(id))
     });
     course
 }

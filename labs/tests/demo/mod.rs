@@ -158,11 +158,6 @@ fn demos_refer_to_existing_tests_and_mutants() {
     for files in &STORIES {
         let lab = story(files).lab;
         assert!(tests.contains(&format!("\"{lab}\"")), "{lab}");
-        // Starters do not contain `grading/mutants`.
-        let mutants = root.join("grading/mutants");
-        if let BugSource::Mutant(id) = story(files).bug_source {
-            assert!(!mutants.is_dir() || mutants.join(format!("{id}.toml")).is_file(), "{id}");
-        }
     }
     let mut demos_on_disk: Vec<String> = std::fs::read_dir(root.join("labs/demos"))
         .expect("the stories")
