@@ -1,5 +1,6 @@
 //! Lab 3B: snapshots of the service.
 
+mod bursts;
 mod every_operation;
 mod extremes;
 
@@ -42,6 +43,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         every_operation::EVERY_OPERATION,
         extremes::EXTREMES,
         level::LAB3B,
+        bursts::BURSTS,
     ]
 }
 

@@ -1,6 +1,6 @@
 //! Demos: their recordings match their scripts, and their texts fit a terminal.
 
-use labs::demo::{BugSource, ClusterView, Recording, STORIES, Story, StoryFiles, pages};
+use labs::demo::{ClusterView, Recording, STORIES, Story, StoryFiles, pages};
 use std::process::{Command, Stdio};
 use tracecheck::Verdict;
 
@@ -150,7 +150,7 @@ fn recordings_of_other_scripts_are_rejected() {
 }
 
 #[test]
-fn demos_refer_to_existing_tests_and_mutants() {
+fn demos_refer_to_existing_tests() {
     let root = testkit::workspace_root();
     let tests = ["lab2a", "lab2b", "lab2c", "lab2d", "lab4b"]
         .map(|lab| root.join(format!("raft/tests/labs/{lab}.rs")));

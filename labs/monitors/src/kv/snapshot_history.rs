@@ -1,6 +1,7 @@
-//! Records when each server took or restored a snapshot, to explain why its log is too long.
+//! Records when each server took or restored a snapshot, to find one that was taken too early and
+//! to explain why a log is too long.
 
-use labrpc::schema::{Event, Index, Record, Server};
+use labrpc::schema::{Event, Index, Record, Server, Stamp};
 use raftlab_types::sorted::SortedMap;
 use scenario::{Expectation, unmet};
 use tracecheck_judge::Witness;
@@ -11,14 +12,29 @@ use Snapshot::{Restored, Taken};
 #[derive(Default)]
 pub struct SnapshotHistory {
     by_server: SortedMap<Server, History>,
+    first_overlap: Option<Overlap>,
+}
+
+/// A snapshot that a server took, and the record of that.
+#[derive(Clone, Copy)]
+struct Recorded {
+    index: Index,
+    at: Stamp,
+}
+
+/// A snapshot that a server took before its previous one was on disk.
+struct Overlap {
+    server: Server,
+    previous: Recorded,
+    early: Recorded,
 }
 
 #[derive(Default)]
 struct History {
     /// Oldest first.
     snapshots: Vec<Snapshot>,
-    /// The index of the last snapshot that the server took, until that is on disk.
-    unsynced: Option<Index>,
+    /// The last snapshot that the server took, until that is on disk.
+    unsynced: Option<Recorded>,
     /// Whether it took its last snapshot before the previous one was on disk.
     is_last_early: bool,
 }
@@ -46,18 +62,42 @@ impl SnapshotHistory {
             Event::SnapshotTaken { index, .. } => {
                 let history = self.by_server.get_or_default(server);
                 history.snapshots.push(Taken(index));
-                history.is_last_early = history.unsynced.replace(index).is_some();
+                let taken = Recorded { index, at: record.stamp() };
+                let previous = history.unsynced.replace(taken);
+                history.is_last_early = previous.is_some();
+                if let Some(previous) = previous {
+                    self.first_overlap.get_or_insert(Overlap { server, previous, early: taken });
+                }
             }
             Event::StateRestored { index, .. } => {
                 self.by_server.get_or_default(server).snapshots.push(Restored(index));
             }
             Event::Durable { snap_index, .. } => {
                 let history = self.by_server.get_or_default(server);
-                history.unsynced.take_if(|index| *index <= snap_index);
+                history.unsynced.take_if(|taken| taken.index <= snap_index);
             }
             Event::ServerStart { .. } => self.by_server.get_or_default(server).unsynced = None,
             _ => {}
         }
+    }
+
+    /// Fails if a server has taken a snapshot before its previous one was on disk.
+    pub fn check_one_at_a_time(&self) -> Result<(), Expectation> {
+        let Some(Overlap { server, previous, early }) = &self.first_overlap else { return Ok(()) };
+        Err(unmet(
+            r#"Lab 3B, "Take a snapshot""#,
+            format!(
+                "{server} took a snapshot up to entry {} before its snapshot up to entry {} was on \
+                 disk.",
+                early.index, previous.index
+            ),
+            "It should have waited for that one. The log stays long until then, so otherwise every \
+             further command causes a snapshot.",
+            vec![
+                Witness { at: previous.at, note: "the previous snapshot".to_owned() },
+                Witness { at: early.at, note: "the snapshot that is too early".to_owned() },
+            ],
+        ))
     }
 
     /// Describes the failure. Too few snapshots make a log long, but so do too many.
