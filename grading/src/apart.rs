@@ -11,7 +11,7 @@ use labs::error::CliError;
 use labs::run::Suite;
 use labs::student_files::StudentFiles;
 use labs::targets::{Binary, Request, Seeds, Traces};
-use mutants::tree::BuildOutcome;
+use mutator::tree::BuildOutcome;
 use scenario::line::{RunLine, RunVerdict};
 use std::process::ExitCode;
 use std::time::Duration;

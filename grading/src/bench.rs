@@ -13,7 +13,7 @@ use labs::files::Files;
 use labs::git::Git;
 use labs::run::{self, Suite};
 use labs::targets::Workspace;
-use mutants::tree::{BuildOutcome, Tree, elapsed_ms};
+use mutator::tree::{BuildOutcome, Tree, elapsed_ms};
 use scenario::line::Listed;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;

@@ -12,9 +12,9 @@ use crate::edit::{Change, Edit, Sources};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
-use mutants::compile;
-use mutants::program::{self, MUTANT_VAR, Program, Version};
-use mutants::tree::{BuildOutcome, Tree, elapsed_ms, spinner};
+use mutator::compile;
+use mutator::program::{self, MUTANT_VAR, Program, Version};
+use mutator::tree::{BuildOutcome, Tree, elapsed_ms, spinner};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Instant;
@@ -229,7 +229,7 @@ pub fn changed_bodies<'a>(original: &str, text: &'a str) -> Option<Vec<(usize, &
 }
 
 fn bodies(text: &str) -> Option<Vec<Range<usize>>> {
-    Some(mutants::bodies(text).ok()?.into_iter().map(|body| body.bytes).collect())
+    Some(mutator::bodies(text).ok()?.into_iter().map(|body| body.bytes).collect())
 }
 
 /// Returns the text before, between and after the bodies.

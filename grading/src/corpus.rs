@@ -153,7 +153,7 @@ fn parts_of_functions(files: &Files, student_files: &StudentFiles) -> Parts {
     for path in student_files.files() {
         let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
         // `cargo labs check-starter` reports invalid markers.
-        for region in mutants::regions::find(&text).unwrap_or_default() {
+        for region in mutator::regions::find(&text).unwrap_or_default() {
             parts.insert((path.to_owned(), region.function), region.lab);
         }
     }

@@ -12,7 +12,7 @@ use anyhow::Context;
 use labs::demo::{BugSource, STORIES, Story};
 use labs::error::CliError;
 use labs::run::Suite;
-use mutants::tree::{BuildOutcome, Tree};
+use mutator::tree::{BuildOutcome, Tree};
 use std::path::Path;
 use std::process::ExitCode;
 

@@ -12,7 +12,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
 use labs::suggest;
-use mutants::tree::{BuildOutcome, Tree};
+use mutator::tree::{BuildOutcome, Tree};
 use proc_macro2::{LexError, TokenStream, TokenTree};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -258,7 +258,7 @@ fn defined_names(text: &str) -> BTreeSet<&str> {
 
 /// Returns the names and byte ranges of a file's items. A nested function belongs to the outer one.
 fn items(path: &str, text: &str) -> anyhow::Result<Items> {
-    let file = mutants::parse(text).with_context(|| format!("{path} is no longer valid Rust"))?;
+    let file = mutator::parse(text).with_context(|| format!("{path} is no longer valid Rust"))?;
     let mut definitions = Vec::new();
     collect(&file.items, &mut definitions);
     Ok(definitions)

@@ -12,7 +12,7 @@ use crate::edit;
 use indicatif::HumanCount;
 use labs::error::CliError;
 use labs::run::Suite;
-use mutants::tree::{BuildOutcome, Tree, spinner};
+use mutator::tree::{BuildOutcome, Tree, spinner};
 use scenario::line::{ExploredLine, Line};
 use std::process::ExitCode;
 use std::time::Instant;

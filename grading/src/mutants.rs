@@ -11,7 +11,7 @@ use crate::{costs, luck, matrix, parallel};
 use labs::cli::Format;
 use labs::error::CliError;
 use labs::run::Suite;
-use mutants::tree::{Tree, spinner};
+use mutator::tree::{Tree, spinner};
 use scenario::line::Listed;
 use std::process::ExitCode;
 

@@ -16,7 +16,7 @@ use labs::error::CliError;
 use labs::run::Suite;
 use labs::shrink::Schedule;
 use labs::targets::{Request, Seeds, Traces};
-use mutants::tree::{BuildOutcome, elapsed_ms};
+use mutator::tree::{BuildOutcome, elapsed_ms};
 use scenario::line::{CauseKind, RunSize, RunVerdict, ShrunkLine};
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;

@@ -14,7 +14,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::run::{Suite, default_jobs};
 use labs::targets::{Request, STORE_PACKAGE, Seeds, Traces};
-use mutants::tree::Tree;
+use mutator::tree::Tree;
 use serde::Deserialize;
 use std::process::ExitCode;
 use std::time::Instant;

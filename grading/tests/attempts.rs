@@ -9,7 +9,7 @@ use grading::json_lines::{Finding, Luck, Observation, SkippedRuns};
 use grading::{luck, shrink};
 use labs::run::Suite;
 use labs::targets::{Binary, Request, Seeds, Traces};
-use mutants::tree::BuildOutcome;
+use mutator::tree::BuildOutcome;
 use scenario::{Ending, Expectation, Run, Scenario};
 use std::process::ExitCode;
 use std::time::Duration;

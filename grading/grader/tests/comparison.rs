@@ -5,7 +5,7 @@ use crate::support::kit;
 use grader::comparison::{Fingerprint, Fingerprinter, Solution};
 use labs::files::Files;
 use labs::student_files::{CORE_DIR, OWN_CORE, PYTHON_CORE};
-use mutants::regions;
+use mutator::regions;
 use std::sync::LazyLock;
 
 pub(crate) static SOLUTION: LazyLock<Solution> = LazyLock::new(|| kit().solution());

@@ -236,10 +236,10 @@ fn a_released_part_is_recognized_next_to_the_stubs_of_later_ones() {
         let mut files = kit.reference.clone();
         for code in files.values_mut() {
             let text = String::from_utf8_lossy(code).into_owned();
-            let mut regions = mutants::regions::find(&text).expect("the markers are valid");
+            let mut regions = mutator::regions::find(&text).expect("the markers are valid");
             regions.retain(|region| region.lab != part.lab);
-            let stubbed = mutants::regions::replace_bodies(&text, &regions, |region, _| {
-                mutants::regions::stub(region)
+            let stubbed = mutator::regions::replace_bodies(&text, &regions, |region, _| {
+                mutator::regions::stub(region)
             });
             *code = stubbed.into_bytes();
         }

@@ -25,11 +25,11 @@ use crate::update_status;
 use labs::cargo;
 use labs::error::CliError;
 use labs::files::Files;
-use mutants::tree::Tree;
+use mutator::tree::Tree;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, ExitCode};
-use tables::SCENARIOS_PATH;
+use starter::course::TESTS_PATH;
 
 /// The directory that contains the books.
 pub const BOOK_DIR: &str = "labs/book/";
@@ -51,11 +51,11 @@ pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
     // The tables are generated from the stored list, so it is updated first.
     let scenarios = tables::list_scenarios(&course.workspace)?.into_bytes();
     let root = &course.workspace.root;
-    if course.files.get(SCENARIOS_PATH) != Some(&scenarios) {
+    if course.files.get(TESTS_PATH) != Some(&scenarios) {
         if arguments.check {
-            return Ok(update_status::finish(&[SCENARIOS_PATH.to_owned()], true, "cargo kit book"));
+            return Ok(update_status::finish(&[TESTS_PATH.to_owned()], true, "cargo kit book"));
         }
-        let list = Files::from([(SCENARIOS_PATH.to_owned(), scenarios)]);
+        let list = Files::from([(TESTS_PATH.to_owned(), scenarios)]);
         labs::files::write(&list, root)?;
         course.files.extend(list);
     }

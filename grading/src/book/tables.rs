@@ -5,10 +5,8 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::Workspace;
 use scenario::line::Listed;
+use starter::course::TESTS_PATH;
 use std::fmt::Write;
-
-/// A copy of what the test programs list, for commands that must work without building them.
-pub const SCENARIOS_PATH: &str = "grading/grader/src/runner/scenarios.jsonl";
 
 /// Returns the table that a page asks for: `tests of lab2a`, `rules E` for the rules whose ids
 /// start with E, or `format etrace` for a part of the trace format. `file PATH` returns a Python
@@ -82,7 +80,7 @@ fn points(tests: &[Listed]) -> Vec<String> {
     rows
 }
 
-/// Builds the test programs, and returns their scenarios in the format of [`SCENARIOS_PATH`].
+/// Builds the test programs, and returns their scenarios in the format of [`TESTS_PATH`].
 ///
 /// # Errors
 /// Returns an error if a program does not compile.
@@ -100,6 +98,6 @@ pub fn list_scenarios(workspace: &Workspace) -> Result<String, CliError> {
 
 /// Returns every scenario of the stored list, ordered by name.
 pub fn tests(files: &Files) -> Vec<Listed> {
-    let text = String::from_utf8_lossy(files.get(SCENARIOS_PATH).map_or(&[], Vec::as_slice));
+    let text = String::from_utf8_lossy(files.get(TESTS_PATH).map_or(&[], Vec::as_slice));
     text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }

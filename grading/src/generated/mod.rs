@@ -15,9 +15,9 @@ use crate::parallel;
 use harmless::Explanations;
 use labs::cli::Format;
 use labs::error::CliError;
-use mutants::compile;
-use mutants::sources::{self, GeneratedMutant, Sources};
-use mutants::tree::Tree;
+use mutator::compile;
+use mutator::sources::{self, GeneratedMutant, Sources};
+use mutator::tree::Tree;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 

@@ -23,7 +23,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
 use labs::targets::{Request, Seeds, Termination, Traces};
-use mutants::tree::Tree;
+use mutator::tree::Tree;
 use scenario::line::{RunLine, RunVerdict};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

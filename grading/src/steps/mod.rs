@@ -17,7 +17,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
 use labs::targets::{Request, Seeds, Traces};
-use mutants::tree::BuildOutcome;
+use mutator::tree::BuildOutcome;
 use scenario::line::{CauseKind, RunLine};
 use std::collections::BTreeSet;
 use std::process::ExitCode;

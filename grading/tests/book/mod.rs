@@ -268,7 +268,7 @@ fn chapters_cover_every_function_and_test() {
             text.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
         let steps = steps.unwrap_or_default();
         for file in &part.files {
-            let regions = mutants::regions::find(&String::from_utf8_lossy(&files[file]))
+            let regions = mutator::regions::find(&String::from_utf8_lossy(&files[file]))
                 .expect("the regions are marked correctly");
             let missing = regions.iter().filter(|region| region.lab == part.lab);
             let missing =

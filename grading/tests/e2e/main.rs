@@ -13,6 +13,6 @@ use labs::targets::Workspace;
 fn the_stored_list_of_scenarios_is_that_of_the_test_programs() {
     let workspace = Workspace::current().expect("the test runs in the workspace");
     let listed = tables::list_scenarios(&workspace).expect("the programs build");
-    let stored = std::fs::read_to_string(workspace.root.join(tables::SCENARIOS_PATH));
+    let stored = std::fs::read_to_string(workspace.root.join(starter::course::TESTS_PATH));
     assert!(stored.is_ok_and(|stored| stored == listed), "run `cargo kit book --tables`");
 }

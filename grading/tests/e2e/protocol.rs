@@ -1,7 +1,7 @@
 //! Builds three protocols outside the workspace, as their authors would, and reads the reports about
 //! planted mistakes.
 
-use kv_testing::Program;
+use kv_fixture::Program;
 use labrpc::process::free_addresses;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -137,7 +137,7 @@ impl Project {
                 read(&format!("labs/protocol/examples/{TWO_PHASE_COMMIT}/{path}")),
             );
         }
-        let solution = format!("grading/{TRANSACTIONS}");
+        let solution = format!("grading/examples/{TRANSACTIONS}");
         for path in labs::files::paths_below(&kit_root.join(&solution)).expect("it exists") {
             let bytes = read(&format!("{solution}/{path}"));
             files.insert(format!("{TRANSACTIONS}/{}", path.trim_end_matches(".in")), bytes);

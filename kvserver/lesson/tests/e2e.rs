@@ -12,7 +12,7 @@ const LESSON: &str = "unsafe-no-joint";
 
 /// Returns the path to the regular server binary.
 fn normal_binary() -> PathBuf {
-    kv_testing::program("kvserver")
+    kv_fixture::program("kvserver")
 }
 
 fn lesson_binary() -> PathBuf {
@@ -46,7 +46,7 @@ fn assert_fails_with(command: &mut Command, expected: &str) {
 fn start(program: &Path, cluster: &str, address: &str, dir: &TempDir) -> Process {
     let log = tempfile::tempfile().expect("a file");
     let process = Process::start(&mut server(program, "run", cluster, address, dir), log);
-    kv_testing::wait_until("the server has started", || dir.path().join("s1/members").exists());
+    kv_fixture::wait_until("the server has started", || dir.path().join("s1/members").exists());
     process.expect("the program starts")
 }
 

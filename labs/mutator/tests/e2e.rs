@@ -2,7 +2,7 @@
 //! picks up the other's modified packages.
 
 use labs::files::{self, Files};
-use mutants::sharing::{ModifiedPackages, copy_directory, differing_files};
+use mutator::sharing::{ModifiedPackages, copy_directory, differing_files};
 use std::path::Path;
 
 /// Returns a course made up of a kit and a student package that depends on it.

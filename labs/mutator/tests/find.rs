@@ -1,6 +1,6 @@
 //! Tests which changes are found in a function, and that each of them stays within that function.
 
-use mutants::{Kind, Names, bodies, find};
+use mutator::{Kind, Names, bodies, find};
 
 /// Returns the changed bodies of the only function in a file.
 fn mutated_bodies(text: &str) -> Vec<String> {
@@ -188,7 +188,7 @@ fn changes_are_applied_correctly_after_a_byte_order_mark_or_shebang() {
         assert_eq!(mutate(&text), expected, "after {prefix:?}");
         let body = &bodies(&text).expect("the text is valid Rust")[0];
         assert_eq!(&text[body.bytes.clone()], "{ if a > 1 { g(); } a < 2 }");
-        let blocks = mutants::program::blocks(&text).expect("the text is valid Rust");
+        let blocks = mutator::program::blocks(&text).expect("the text is valid Rust");
         assert_eq!(&text[blocks[1].clone()], "{ g(); }");
     }
 }

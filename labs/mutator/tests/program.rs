@@ -1,8 +1,8 @@
 //! Tests a program with many mutants: it runs the selected mutant, records which blocks it enters,
 //! and stops infinite loops.
 
-use mutants::bodies;
-use mutants::program::{
+use mutator::bodies;
+use mutator::program::{
     COVERAGE_VAR, MUTANT_VAR, PROBE, Version, block_name, blocks, with_versions,
 };
 use std::process::{Command, Output};

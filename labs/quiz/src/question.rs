@@ -1,8 +1,8 @@
 //! A question and its choices.
 
 use labs::step::Script;
-use mutants::sources::{GeneratedMutant, Sources};
-use mutants::{Kind, Mutant};
+use mutator::sources::{GeneratedMutant, Sources};
+use mutator::{Kind, Mutant};
 use serde::Serialize;
 use serde_json::json;
 

@@ -4,8 +4,8 @@ mod steps;
 
 use labs::files::{self, Files};
 use labs::student_files::{self, OWN_CORE, StudentFiles};
-use mutants::sources::{GeneratedMutant, Sources};
-use mutants::{Kind, Mutant};
+use mutator::sources::{GeneratedMutant, Sources};
+use mutator::{Kind, Mutant};
 use quiz::changed::{changes_up_to, select_changes};
 use quiz::fork::{Fork, choices};
 use quiz::what_next::{are_distinct, describe_situation};

@@ -8,17 +8,18 @@
 //! in other processes, and fails the run if they answer differently. The [`Sample`] decides how
 //! many servers are replayed.
 
-use crate::early_end::is_breach;
+use crate::running::early_end::is_breach;
 use crate::process::RequestHandler;
 use crate::scenario::{Ending, Run, Scenario};
 use crate::text::{Row, shell_word};
-use crate::{guard, judge, output, thread_plan, watchdog};
+use crate::running::{guard, output, thread_plan, watchdog};
+use crate::reporting::judge;
 use labrpc_sim::Abort;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
-pub use crate::early_end::{Quote, breach, end_run, give_up};
+pub use crate::running::early_end::{Quote, breach, end_run, give_up};
 
 /// The environment variable with the command that starts the external core.
 pub const COMMAND_VAR: &str = "RAFTLAB_CORE";

@@ -1,17 +1,16 @@
 //! Runs a scenario, judges the run, and writes its report and trace file.
 
-use crate::failure_key;
-use crate::guard::GuardError;
-use crate::inspection::Inspection;
-use crate::judge::{self, Failure};
+use crate::reporting::failure_key;
+use crate::running::guard::GuardError;
+use crate::reporting::inspection::Inspection;
+use crate::reporting::judge::{self, Failure};
 use crate::last_result::SEEDS;
 use crate::line::{Cause, CauseKind, FALSE_ACKNOWLEDGEMENT, RunLine, RunVerdict};
-use crate::report::{self, FailedRun};
-use crate::run::run;
+use crate::reporting::report::{self, FailedRun};
+use crate::running::run::run;
 use crate::scenario::{Ending, Run, Scenario};
-use crate::{
-    early_end, false_acknowledgement, field_changes, rerun, stranded, thread_plan, trace_file,
-};
+use crate::running::{early_end, rerun, thread_plan};
+use crate::reporting::{false_acknowledgement, field_changes, stranded, trace_file};
 use anyhow::anyhow;
 use labrpc_sim::{Abort, Plan};
 use std::path::{Path, PathBuf};

@@ -3,13 +3,10 @@
 //! It runs scenarios with seeds, decides whether they pass, and writes the report that students
 //! read after a failure. A scenario describes a single run and belongs to the crate that it tests.
 //!
-//! From the bottom up: `scenario` defines the types; `guard` and `watchdog` run code on a dedicated
-//! thread and abandon it if it gets stuck; `run` runs a scenario once, usually in a simulated
-//! `world`; `judge` decides why it failed; `report` describes the failure with an `event_table`,
-//! the `warnings` and the `server_states`; `stranded` adds a request without an answer, and
-//! `inspection` the failing server's fields; `judged_run` combines these steps. `process` runs the
-//! code under test in separate processes. `trials` serves `cargo test`. `machine` serves
-//! `cargo labs` and the grader, which read its output as [`mod@line`]s.
+//! `scenario` defines the types. `running` runs a scenario once, usually in a simulated world, and
+//! `process` moves the code under test to separate processes. `reporting` decides why a run failed
+//! and describes the failure. `judged_run` combines these steps. `commands` serves `cargo test`, and
+//! also `cargo labs` and the grader, which read its output as [`mod@line`]s.
 //!
 //! Test binaries have their own `main`, based on libtest-mimic, so that a failure prints a full
 //! report and `cargo labs` can drive the same binary. Rejected: libtest, which can only report a
@@ -23,59 +20,29 @@
 //! a real clock.
 
 mod book_order;
-mod early_end;
-mod endless_loops;
-mod event_table;
-mod evidence;
+mod commands;
+mod reporting;
+mod running;
 pub mod external;
-mod failure_key;
-mod false_acknowledgement;
-mod field_changes;
-mod filters;
-mod guarantee;
-mod guard;
-mod hash_order;
-mod inspection;
-mod judge;
 mod judged_run;
 pub mod last_program;
 pub mod last_result;
 pub mod line;
-mod machine;
-mod moment;
-mod no_match;
-mod output;
 mod packages;
-mod panics;
-mod planted_violation;
-mod platform;
 mod process;
-mod questions;
 mod renamed;
-mod report;
-mod rerun;
-mod run;
 mod scenario;
-mod server_states;
 mod shrink;
-mod stranded;
-mod student_log;
 pub mod summary;
-mod supervisor;
 mod text;
-mod thread_errors;
-mod thread_plan;
-mod tool_commands;
 mod tools;
-mod trace_file;
-mod trials;
-mod warnings;
-mod watchdog;
-mod world;
 
 use anyhow::anyhow;
-use filters::CommandLine;
-use no_match::NoMatch;
+use commands::filters::CommandLine;
+use commands::no_match::{self, NoMatch};
+use commands::{machine, tool_commands, trials};
+use reporting::report;
+use running::{guarantee, output, panics, student_log, supervisor, watchdog};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
@@ -84,10 +51,10 @@ pub use external::connect;
 pub use labrpc_interpose::{Stuck, allocated, total_allocated};
 pub use labrpc_sim::{Abort, Fault, Misuse, Plan, report_progress, run_standalone};
 pub use line::ExplorationProgress;
-pub use moment::moment as report_moment;
+pub use commands::moment::moment as report_moment;
 pub use packages::{PROJECTS_DIR, packages_with_part};
-pub use panics::catch_panic;
-pub use platform::{PlatformLimits, platform_limits};
+pub use running::panics::catch_panic;
+pub use running::platform::{PlatformLimits, platform_limits};
 #[cfg(target_os = "linux")]
 #[doc(hidden)]
 pub use process::socket;
@@ -96,10 +63,10 @@ pub use renamed::current_name;
 pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
 pub use shrink::ddmin;
 pub use text::{list, shell_word};
-pub use thread_errors::{StuckThread, describe_abort};
+pub use running::thread_errors::{StuckThread, describe_abort};
 pub use tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
-pub use trials::ExtraTest;
-pub use world::{ScenarioFuture, ScenarioResult, Setting, judged, running};
+pub use commands::trials::ExtraTest;
+pub use running::world::{ScenarioFuture, ScenarioResult, Setting, judged, running};
 
 /// The `main` of a test target with `harness = false`.
 ///

@@ -1,6 +1,6 @@
 //! The definition of a scenario, and the result of a run.
 
-use crate::thread_errors::StuckThread;
+use crate::running::thread_errors::StuckThread;
 use labrpc_sim::{Abort, FaultLog, Turn};
 use tracecheck::{End, Judge, Overall, Verdicts, Violation, Witness};
 use tracecheck_schema::{Header, Record};

@@ -6,7 +6,7 @@
 
 use crate::book_order::sort_in_book_order;
 use crate::line::{CauseKind, RunLine};
-use crate::report::{append_row, append_unwrapped_row};
+use crate::reporting::report::{append_row, append_unwrapped_row};
 use std::collections::BTreeSet;
 use std::path::Path;
 

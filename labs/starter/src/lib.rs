@@ -27,7 +27,7 @@ use anyhow::{anyhow, bail};
 use course::Course;
 use labs::files::Files;
 use labs::student_files::{self, Part, StudentFiles};
-use mutants::regions::{self, Region};
+use mutator::regions::{self, Region};
 use raftlab_cargo::Layout;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

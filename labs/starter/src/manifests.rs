@@ -2,7 +2,7 @@
 
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles, project_of_file};
-use mutants::sharing::parse_manifest;
+use mutator::sharing::parse_manifest;
 use std::collections::{BTreeMap, BTreeSet};
 use toml_edit::{Array, DocumentMut, Item, Table, TableLike};
 

@@ -7,7 +7,7 @@ use crate::open::{edit_file, text};
 use anyhow::Context;
 use labs::files::Files;
 use labs::student_files::{self, PYTHON_CORE, StudentFiles};
-use mutants::sharing::parse_manifest;
+use mutator::sharing::parse_manifest;
 use scenario::external;
 use std::collections::BTreeMap;
 use std::ops::Range;

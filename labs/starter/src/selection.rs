@@ -14,7 +14,7 @@ const COURSE_ONLY_PATHS: [&str; 13] = [
     "grading/",
     "kvserver/lesson/",
     "kvserver/operator/",
-    "tracecheck/testkit/",
+    "tracecheck/support/testkit/",
     ".ci/",
     ".github/",
     "labs/book/instructors/",
@@ -23,8 +23,6 @@ const COURSE_ONLY_PATHS: [&str; 13] = [
     "CONTRIBUTING.md",
     "labs/COMMANDS.md",
 ];
-/// The packages among the kit's own tests that students run, as `cargo labs chaos`.
-const CHAOS_DIRS: [&str; 2] = ["kvserver/tests/chaos/", "kvserver/tests/workload/"];
 /// The only examples that students get, because the book tells them to copy these files.
 const RECORDER_DIRS: [&str; 2] = ["tracecheck/examples/go/", "tracecheck/examples/python/"];
 /// The production store, with its programs, tests and pages. A course can leave it out.
@@ -34,13 +32,13 @@ const STORE_PATHS: [&str; 14] = [
     "kvclient/load/",
     "kvclient/store/",
     "kvserver/README.md",
+    "kvserver/chaos/",
     "kvserver/http/",
     "kvserver/manual/",
     "kvserver/metrics/",
     "kvserver/node/",
     "kvserver/program/",
-    CHAOS_DIRS[0],
-    CHAOS_DIRS[1],
+    "kvserver/workload/",
     "COMPATIBILITY.md",
     "SECURITY.md",
 ];
@@ -82,9 +80,6 @@ fn is_selected(path: &str, packages: &[&str], has_store: bool) -> bool {
     }
     if RECORDER_DIRS.iter().any(|folder| path.starts_with(folder)) {
         return true;
-    }
-    if let Some(relative_path) = CHAOS_DIRS.iter().find_map(|folder| path.strip_prefix(folder)) {
-        return !is_for_developers(relative_path);
     }
 
     // Ignore letter case here, because instructors name some of these files themselves.

@@ -81,7 +81,6 @@ fn empty_test_module(files: &mut Files, lab: &str, extra_code: &str) {
         if text.lines().any(|line| line == declaration) {
             let text =
                 text.replace(&format!("{lab}::with_process_tests(Vec::new())"), "Vec::new()");
-            let text = text.replace(&format!("        dimensions::{},\n", lab.to_uppercase()), "");
             *bytes = allow_unused(&text).into_bytes();
         }
     }

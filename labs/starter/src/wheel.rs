@@ -5,7 +5,7 @@
 use anyhow::{Context, ensure};
 use labs::files::{self, Files};
 use labs::{fingerprint, requirements, student_files, targets};
-use mutants::sharing::parse_manifest;
+use mutator::sharing::parse_manifest;
 use raftlab_cargo::{Failure, Layout};
 use std::path::Path;
 use std::process::Command;

@@ -7,11 +7,10 @@ use labs::syllabus::{self, Syllabus};
 use labs::upgrade::kit_record::{self, KitRecord};
 use labs::upgrade::plan::{self, Starter};
 use scenario::line::Listed;
-use starter::course::{Course, LastDay, Rubric, secret};
+use starter::course::{TESTS_PATH, Course, LastDay, Rubric, secret};
 use starter::{Handout, Style, generate, publish};
 use tempfile::TempDir;
 
-const TESTS_PATH: &str = "grading/grader/src/runner/scenarios.jsonl";
 const SCRIPT: &str = "# A vote is\n# final.\n#\n# Ask Ana.\nservers s1 s2 s3\n";
 const DEADLINE: &str = "zone = \"UTC\"\ndeadline = 2026-10-01T23:59:00\n";
 

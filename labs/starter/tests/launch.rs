@@ -87,7 +87,7 @@ const LABS: &str = r#"fn main() {
 /// Returns a workspace with the real aliases, whose commands compile in a second.
 fn small_workspace() -> Files {
     let sources = ["lib.rs", "error.rs", "json.rs", "layout.rs"]
-        .map(|file| format!("tracecheck/cargo/src/{file}"));
+        .map(|file| format!("tracecheck/support/cargo/src/{file}"));
     let paths = [".cargo/config.toml", "labs/launch/src/main.rs"].map(str::to_owned);
     let mut files =
         labs::files::read(course_root(), paths.into_iter().chain(sources)).expect("they exist");
@@ -97,14 +97,14 @@ fn small_workspace() -> Files {
         ("labs", "labs", dependency),
         ("labs/launch", "launch", dependency),
         ("tracecheck", "tracecheck", ""),
-        ("tracecheck/cargo", "raftlab-cargo", ""),
+        ("tracecheck/support/cargo", "raftlab-cargo", ""),
     ] {
         let manifest =
             format!("[package]\nname = '{name}'\nedition = '2024'\n[dependencies]\n{dependency}");
         files.insert(format!("{folder}/Cargo.toml"), manifest.into());
     }
     let workspace = "[workspace]\nresolver = '3'\nmembers = ['labs', 'labs/launch', 'tracecheck']\n\
-                     dependencies.raftlab-cargo.path = 'tracecheck/cargo'";
+                     dependencies.raftlab-cargo.path = 'tracecheck/support/cargo'";
     files.insert("Cargo.toml".to_owned(), workspace.into());
     files.insert("labs/src/main.rs".to_owned(), LABS.into());
     files.insert("tracecheck/src/main.rs".to_owned(), r#"fn main() { print!("found") }"#.into());

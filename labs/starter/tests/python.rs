@@ -55,8 +55,12 @@ fn only_released_solutions_are_included() -> anyhow::Result<()> {
 #[test]
 fn withheld_parts_have_no_tables() -> anyhow::Result<()> {
     for (through, parts) in [(None, 4), (Some("lab2a"), 1)] {
-        let program = text(&starter(Style::Python, through, None)?, "raft/tests/labs/lib.rs");
-        assert_eq!(program.matches("dimensions::").count(), parts, "{program}");
+        let files = starter(Style::Python, through, None)?;
+        let has_tables = |part: &&str| {
+            text(&files, &format!("raft/tests/labs/{part}.rs")).contains("raft_tables::")
+        };
+        let all_parts = ["lab2a", "lab2b", "lab2c", "lab2d", "lab4a"];
+        assert_eq!(all_parts.into_iter().filter(has_tables).count(), parts);
     }
     Ok(())
 }

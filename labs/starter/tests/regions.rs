@@ -1,6 +1,6 @@
 //! Tests regions: what a stub replaces, and which markers are rejected.
 
-use mutants::regions::{Region, find, replace_bodies, stub};
+use mutator::regions::{Region, find, replace_bodies, stub};
 
 /// Returns the file with a stub in place of every region.
 fn with_stubs(text: &str) -> String {

@@ -5,7 +5,7 @@ use labs::progress::Course;
 use labs::signatures;
 use labs::student_files::{CORE_DIR, OWN_CORE, Part, StudentFiles};
 use labs::targets::Workspace;
-use mutants::regions;
+use mutator::regions;
 use starter::added::Assistants;
 use starter::{
     ALLOW_IN_CRATE, ALLOW_IN_FILE, Handout, Style, WARN_IN_CRATE, generate, invalid_markers,

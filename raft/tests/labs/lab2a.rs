@@ -50,6 +50,11 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         ADVERSARY,
         LATE_REPLIES,
         LONG_OUTAGES,
+        EXTREMES,
+        SLOW_REPLIES,
+        LEVEL_STATE,
+        LASTING_EXTREMES,
+        SLOW_LINK,
     ]
 }
 
@@ -225,6 +230,66 @@ const LONG_OUTAGES: Scenario = Scenario {
     rules: &["E4"],
     seeded: false,
     run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Elections),
+};
+
+const EXTREMES: Scenario = Scenario {
+    name: "lab2a_32_extremes",
+    part: "lab2a",
+    points: 0,
+    sentence: "Leaders are replaced in clusters of one to six servers, and while terms grow \
+               beyond 2^16 and 2^32.",
+    source: "§5.2",
+    rules: &["E1"],
+    seeded: false,
+    run: |_| raft_tables::extremes(EXTREMES.name, raft_tables::Part::Elections),
+};
+
+const SLOW_REPLIES: Scenario = Scenario {
+    name: "lab2a_33_slow_replies",
+    part: "lab2a",
+    points: 0,
+    sentence: "A vote that arrives after its candidate has timed out is not a pre-vote, and a \
+               leader whose replies take 250 ms stays the leader.",
+    source: "thesis §9.6",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::slow_replies(SLOW_REPLIES.name),
+};
+
+const LEVEL_STATE: Scenario = Scenario {
+    name: "lab2a_34_level_state",
+    part: "lab2a",
+    points: 0,
+    sentence: "A core does not grow over 2,000 heartbeats or elections, even while a follower is \
+               down.",
+    source: "the handout",
+    rules: &[],
+    seeded: false,
+    run: |_| raft_tables::level_state(LEVEL_STATE.name, raft_tables::Part::Elections),
+};
+
+const LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab2a_35_lasting_extremes",
+    part: "lab2a",
+    points: 0,
+    sentence: "With one to six servers, and with terms beyond 2^16 and 2^32, a leader lasts \
+               through three rounds of every timer, and steps down if it is cut off.",
+    source: "§5.2",
+    rules: &["E1"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LASTING_EXTREMES.name, raft_tables::Part::Elections),
+};
+
+const SLOW_LINK: Scenario = Scenario {
+    name: "lab2a_36_slow_link",
+    part: "lab2a",
+    points: 0,
+    sentence: "Every reply takes 150 or 250 ms: a leader is elected within 5 s, stays the leader, \
+               and is replaced when it is cut off.",
+    source: "§5.2",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::slow_link(SLOW_LINK.name, raft_tables::Part::Elections),
 };
 
 const FIRST_LEADER: Scenario = Scenario {

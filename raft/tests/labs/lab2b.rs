@@ -45,6 +45,12 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         ADVERSARY,
         LATE_REPLIES,
         LONG_OUTAGES,
+        EXTREMES,
+        DIVERGENT_LOGS,
+        INTERRUPTIONS,
+        LEVEL_STATE,
+        LASTING_EXTREMES,
+        SLOW_LINK,
     ]
 }
 
@@ -191,6 +197,78 @@ const LONG_OUTAGES: Scenario = Scenario {
     rules: &["L3"],
     seeded: false,
     run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Replication),
+};
+
+const EXTREMES: Scenario = Scenario {
+    name: "lab2b_27_extremes",
+    part: "lab2b",
+    points: 0,
+    sentence: "Commands are delivered and overwritten in clusters of one to six servers, with \
+               sizes of up to 1 MiB, and while terms and IDs grow beyond 2^16 and 2^32.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::extremes(EXTREMES.name, raft_tables::Part::Replication),
+};
+
+const DIVERGENT_LOGS: Scenario = Scenario {
+    name: "lab2b_28_divergent_logs",
+    part: "lab2b",
+    points: 0,
+    sentence: "A new leader repairs seven kinds of logs while any two messages are lost, delayed \
+               or repeated. It commits only what the follower has accepted.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::faulty_exchanges(DIVERGENT_LOGS.name, raft_tables::Part::Replication),
+};
+
+const INTERRUPTIONS: Scenario = Scenario {
+    name: "lab2b_29_interruptions",
+    part: "lab2b",
+    points: 0,
+    sentence: "A leader loses its leadership after each message that replicates a command. When \
+               it leads again, it works as before.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::interruptions(INTERRUPTIONS.name, raft_tables::Part::Replication),
+};
+
+const LEVEL_STATE: Scenario = Scenario {
+    name: "lab2b_30_level_state",
+    part: "lab2b",
+    points: 0,
+    sentence: "Apart from its log, a core does not grow over 2,000 commands, even while a \
+               follower is down.",
+    source: "the handout",
+    rules: &[],
+    seeded: false,
+    run: |_| raft_tables::level_state(LEVEL_STATE.name, raft_tables::Part::Replication),
+};
+
+const LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab2b_31_lasting_extremes",
+    part: "lab2b",
+    points: 0,
+    sentence: "With one to six servers, commands of 0 bytes to 1 MiB, and large terms and IDs, a \
+               leader lasts through three rounds of every timer after each command.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LASTING_EXTREMES.name, raft_tables::Part::Replication),
+};
+
+const SLOW_LINK: Scenario = Scenario {
+    name: "lab2b_32_slow_link",
+    part: "lab2b",
+    points: 0,
+    sentence: "Every reply to entries arrives after its call has failed: the leader stays, and \
+               commits the entries or keeps sending them.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::slow_link(SLOW_LINK.name, raft_tables::Part::Replication),
 };
 
 const AGREE: Scenario = Scenario {

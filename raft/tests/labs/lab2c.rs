@@ -31,6 +31,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         ALL_CRASHES_IN_ELECTIONS,
         ALL_CRASHES_IN_REPLICATION,
         ADVERSARY,
+        EXTREMES,
+        LEVEL_STATE,
+        LASTING_EXTREMES,
     ]
 }
 
@@ -109,6 +112,42 @@ const ADVERSARY: Scenario = Scenario {
     rules: &["D1", "L9"],
     seeded: true,
     run: |seed| adversary::run(seed, ADVERSARY.name, Part::Persistence),
+};
+
+const EXTREMES: Scenario = Scenario {
+    name: "lab2c_15_extremes",
+    part: "lab2c",
+    points: 0,
+    sentence: "Servers sync slowly and restart: in clusters of one to six servers, with commands \
+               of up to 1 MiB, and while terms and IDs grow beyond 2^16 and 2^32.",
+    source: "Figure 2",
+    rules: &["L9"],
+    seeded: false,
+    run: |_| raft_tables::extremes(EXTREMES.name, raft_tables::Part::Persistence),
+};
+
+const LEVEL_STATE: Scenario = Scenario {
+    name: "lab2c_16_level_state",
+    part: "lab2c",
+    points: 0,
+    sentence: "Apart from its log, a core with a disk does not grow over 2,000 commands, even \
+               while a follower is down.",
+    source: "the handout",
+    rules: &[],
+    seeded: false,
+    run: |_| raft_tables::level_state(LEVEL_STATE.name, raft_tables::Part::Persistence),
+};
+
+const LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab2c_17_lasting_extremes",
+    part: "lab2c",
+    points: 0,
+    sentence: "With extreme sizes and numbers, a leader lasts through three rounds of every timer \
+               after each restart. Restarted followers catch up without another command.",
+    source: "Figure 2",
+    rules: &["L9"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LASTING_EXTREMES.name, raft_tables::Part::Persistence),
 };
 
 fn durable_setup(name: &'static str, servers: u8) -> Setup {

@@ -40,6 +40,13 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         ADVERSARY,
         LATE_REPLIES,
         LONG_OUTAGES,
+        EXTREMES,
+        FAULTY_TRANSFERS,
+        INTERRUPTIONS,
+        LEVEL_STATE,
+        LASTING_EXTREMES,
+        SLOW_LINK,
+        RESIZED_SNAPSHOTS,
     ]
 }
 
@@ -159,6 +166,90 @@ const LONG_OUTAGES: Scenario = Scenario {
     rules: &["L10"],
     seeded: false,
     run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Snapshots),
+};
+
+const EXTREMES: Scenario = Scenario {
+    name: "lab2d_19_extremes",
+    part: "lab2d",
+    points: 0,
+    sentence: "Snapshots are sent and restored in clusters of one to six servers, with sizes of \
+               up to 1 MiB, and while terms and indexes grow beyond 2^16 and 2^32.",
+    source: "§7",
+    rules: &["L12"],
+    seeded: false,
+    run: |_| raft_tables::extremes(EXTREMES.name, raft_tables::Part::Snapshots),
+};
+
+const FAULTY_TRANSFERS: Scenario = Scenario {
+    name: "lab2d_20_faulty_transfers",
+    part: "lab2d",
+    points: 0,
+    sentence: "A snapshot arrives intact although any two messages are lost, delayed or \
+               repeated, the follower restarts, or the snapshot is replaced.",
+    source: "Figure 13",
+    rules: &["L12"],
+    seeded: false,
+    run: |_| raft_tables::faulty_exchanges(FAULTY_TRANSFERS.name, raft_tables::Part::Snapshots),
+};
+
+const INTERRUPTIONS: Scenario = Scenario {
+    name: "lab2d_21_interruptions",
+    part: "lab2d",
+    points: 0,
+    sentence: "After each message of a transfer, the leader changes, a server restarts, or the \
+               snapshot is replaced. The follower still catches up.",
+    source: "§7",
+    rules: &["L12"],
+    seeded: false,
+    run: |_| raft_tables::interruptions(INTERRUPTIONS.name, raft_tables::Part::Snapshots),
+};
+
+const LEVEL_STATE: Scenario = Scenario {
+    name: "lab2d_22_level_state",
+    part: "lab2d",
+    points: 0,
+    sentence: "A core does not grow over 2,000 snapshots or transfers, even while a follower is \
+               down.",
+    source: "the handout",
+    rules: &[],
+    seeded: false,
+    run: |_| raft_tables::level_state(LEVEL_STATE.name, raft_tables::Part::Snapshots),
+};
+
+const LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab2d_23_lasting_extremes",
+    part: "lab2d",
+    points: 0,
+    sentence: "With snapshots of up to 1 MiB, and with large terms and indexes, a leader lasts \
+               through three rounds of every timer after each transfer and restart.",
+    source: "§7",
+    rules: &["L12"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LASTING_EXTREMES.name, raft_tables::Part::Snapshots),
+};
+
+const SLOW_LINK: Scenario = Scenario {
+    name: "lab2d_24_slow_link",
+    part: "lab2d",
+    points: 0,
+    sentence: "Every reply to a chunk arrives after its call has failed: the follower still gets \
+               the snapshot, and the entries after it, within 30 s.",
+    source: "Figure 13",
+    rules: &["L12"],
+    seeded: false,
+    run: |_| raft_tables::slow_link(SLOW_LINK.name, raft_tables::Part::Snapshots),
+};
+
+const RESIZED_SNAPSHOTS: Scenario = Scenario {
+    name: "lab2d_25_resized_snapshots",
+    part: "lab2d",
+    points: 0,
+    sentence: "During its transfer, a snapshot is replaced by a larger, a smaller or an empty \
+               one, which arrives intact.",
+    source: "Figure 13",
+    rules: &["L12"],
+    seeded: false,
+    run: |_| raft_tables::resized_snapshots(RESIZED_SNAPSHOTS.name, raft_tables::Part::Snapshots),
 };
 
 fn snapshot_setup(name: &'static str) -> Setup {

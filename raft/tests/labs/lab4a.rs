@@ -60,6 +60,13 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         LATE_REPLIES,
         LONG_OUTAGES,
         UNUSUAL_REQUESTS,
+        EXTREMES,
+        INTERRUPTIONS,
+        LEVEL_STATE,
+        SLOW_NEW_SERVER,
+        LASTING_EXTREMES,
+        SLOW_LINK,
+        RESIZED_SNAPSHOTS,
     ]
 }
 
@@ -131,6 +138,90 @@ const LONG_OUTAGES: Scenario = Scenario {
     rules: &["M1"],
     seeded: false,
     run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Membership),
+};
+
+const EXTREMES: Scenario = Scenario {
+    name: "lab4a_35_extremes",
+    part: "lab4a",
+    points: 0,
+    sentence: "A server joins one to four voters and takes over, with commands and snapshots of \
+               up to 1 MiB, and while terms and indexes grow beyond 2^16 and 2^32.",
+    source: "§6",
+    rules: &["M1"],
+    seeded: false,
+    run: |_| raft_tables::extremes(EXTREMES.name, raft_tables::Part::Membership),
+};
+
+const INTERRUPTIONS: Scenario = Scenario {
+    name: "lab4a_36_interruptions",
+    part: "lab4a",
+    points: 0,
+    sentence: "A transfer or a change is interrupted after each of its messages. It is answered, \
+               and the same leader can repeat it.",
+    source: "thesis §3.10",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::interruptions(INTERRUPTIONS.name, raft_tables::Part::Membership),
+};
+
+const LEVEL_STATE: Scenario = Scenario {
+    name: "lab4a_37_level_state",
+    part: "lab4a",
+    points: 0,
+    sentence: "Apart from its log, a core does not grow over 2,000 transfers or changes, even \
+               while a follower is down.",
+    source: "the handout",
+    rules: &[],
+    seeded: false,
+    run: |_| raft_tables::level_state(LEVEL_STATE.name, raft_tables::Part::Membership),
+};
+
+const SLOW_NEW_SERVER: Scenario = Scenario {
+    name: "lab4a_38_slow_new_server",
+    part: "lab4a",
+    points: 0,
+    sentence: "A new server makes progress but never catches up: within 60 s, the leader adds it \
+               or gives up.",
+    source: "thesis §4.2.1",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::slow_new_server(SLOW_NEW_SERVER.name),
+};
+
+const LASTING_EXTREMES: Scenario = Scenario {
+    name: "lab4a_39_lasting_extremes",
+    part: "lab4a",
+    points: 0,
+    sentence: "With extreme sizes and numbers, a leader lasts through three rounds of every timer \
+               after each change and transfer.",
+    source: "§6",
+    rules: &["M1"],
+    seeded: false,
+    run: |_| raft_tables::lasting_extremes(LASTING_EXTREMES.name, raft_tables::Part::Membership),
+};
+
+const SLOW_LINK: Scenario = Scenario {
+    name: "lab4a_40_slow_link",
+    part: "lab4a",
+    points: 0,
+    sentence: "A new server gets a snapshot within 30 s although every reply to a chunk is late, \
+               and then joins.",
+    source: "thesis §4.2.1",
+    rules: &["M1"],
+    seeded: false,
+    run: |_| raft_tables::slow_link(SLOW_LINK.name, raft_tables::Part::Membership),
+};
+
+const RESIZED_SNAPSHOTS: Scenario = Scenario {
+    name: "lab4a_41_resized_snapshots",
+    part: "lab4a",
+    points: 0,
+    sentence: "A new server joins although the snapshot that it is receiving is replaced by a \
+               larger or a smaller one.",
+    source: "thesis §4.2.1",
+    rules: &["M1"],
+    seeded: false,
+    run: |_| raft_tables::resized_snapshots(RESIZED_SNAPSHOTS.name, raft_tables::Part::Membership),
 };
 
 const UNUSUAL_REQUESTS: Scenario = Scenario {

@@ -6,7 +6,6 @@ mod attack_scripts;
 pub mod check;
 mod clients;
 mod cluster;
-mod dimensions;
 mod explore;
 mod golden;
 pub mod harness;
@@ -70,20 +69,14 @@ pub fn main() -> ExitCode {
 /// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.
 pub fn scenarios() -> Vec<scenario::Scenario> {
     [
-        // This sets the type even in a starter without the lines for `dimensions`.
-        lab2a::scenarios().as_slice(),
-        dimensions::LAB2A,
-        &lab2b::scenarios(),
-        dimensions::LAB2B,
-        &lab2c::scenarios(),
-        dimensions::LAB2C,
-        &lab2d::scenarios(),
-        dimensions::LAB2D,
-        &lab4a::scenarios(),
-        dimensions::LAB4A,
-        &lab4b::scenarios(),
-        &secret::scenarios(),
-        &published::scenarios(),
+        lab2a::scenarios(),
+        lab2b::scenarios(),
+        lab2c::scenarios(),
+        lab2d::scenarios(),
+        lab4a::scenarios(),
+        lab4b::scenarios(),
+        secret::scenarios(),
+        published::scenarios(),
     ]
     .concat()
 }

@@ -20,7 +20,7 @@ use labs::cargo_config::CargoConfig;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::student_files::PYTHON_CORE;
-use mutants::sharing::ModifiedPackages;
+use mutator::sharing::ModifiedPackages;
 use scenario::shell_word;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -105,7 +105,7 @@ impl Reference {
                 tasks.entry(region.lab.to_owned()).or_default().insert(region.function.to_owned());
             }
         } else {
-            let regions = mutants::regions::find(&source);
+            let regions = mutator::regions::find(&source);
             for region in regions.map_err(|error| anyhow!("{path}: {}", error.message))? {
                 tasks.entry(region.lab).or_default().insert(region.function);
             }

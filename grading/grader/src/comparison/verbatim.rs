@@ -7,11 +7,11 @@ use super::rust_tokens::Tokens;
 /// Returns whether `submitted` has all functions in a file of the solution, except those that
 /// students write in a part other than `lab`. Comments and layout are ignored.
 pub(super) fn has_rust_solution(solution: &str, lab: &str, submitted: &str) -> bool {
-    let regions = mutants::regions::find(solution).unwrap_or_default();
+    let regions = mutator::regions::find(solution).unwrap_or_default();
     let other_parts = regions.iter().filter(|region| region.lab != lab);
     let other_bodies = Vec::from_iter(other_parts.map(|region| region.body(solution)));
 
-    let functions = mutants::bodies(solution).unwrap_or_default();
+    let functions = mutator::bodies(solution).unwrap_or_default();
     let mut bodies = Vec::from_iter(functions.into_iter().map(|body| &solution[body.bytes]));
     bodies.retain(|body| !other_bodies.contains(body));
 

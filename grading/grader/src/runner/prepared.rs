@@ -155,7 +155,7 @@ impl KitArtifacts {
             return stand_in.tests.clone();
         }
         let position = |test: &Listed| kit.student_files.position(&test.part).ok();
-        let lines = include_str!("scenarios.jsonl").lines();
+        let lines = starter::course::STORED_TESTS.lines();
         let mut tests: Vec<Listed> =
             lines.filter_map(|line| serde_json::from_str(line).ok()).collect();
         tests.extend(kit.secret_tests.iter().map(|test| test.listed.clone()));

@@ -99,7 +99,7 @@ fn kit_files_are_not_mistaken_for_student_files() {
     let kit_files: &[(&str, &[u8])] = &[
         ("tracecheck/src/read.rs", b"kit"),
         ("labrpc/src/tcp/server.rs", b"kit"),
-        ("labs/scenario/src/machine.rs", b"kit"),
+        ("labs/scenario/src/commands/machine.rs", b"kit"),
     ];
     let workspace = extract_folder(&[&[(ELECTION, CODE)], kit_files].concat());
     assert_eq!(files(&workspace), [ELECTION], "{workspace:?}");

@@ -2,7 +2,7 @@
 
 use kv_cluster::protocol::Consistency;
 use kv_node::{ServerThread, Settings, adopt, last_entry, recover, restore};
-use kv_testing::{Cluster, block_on};
+use kv_fixture::{Cluster, block_on};
 use kvclient::Patience;
 use labrpc::context;
 use std::fs;

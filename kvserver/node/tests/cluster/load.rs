@@ -3,7 +3,7 @@
 
 use kv_http::{Forwarder, HttpServer, Limits};
 use kv_load::{Http, Length, Native, Plan, Store, Workload, run};
-use kv_testing::{Cluster, TIMEOUT, block_on};
+use kv_fixture::{Cluster, TIMEOUT, block_on};
 use raftlab_types::KvCall;
 use std::fs::File;
 use std::io::BufReader;

@@ -1,8 +1,8 @@
 //! Real sockets, and JSON over HTTP/1.
 
 use kv_node::etcd::messages::*;
-use kv_testing::etcd::{Client, json};
-use kv_testing::{Cluster, block_on};
+use kv_fixture::etcd::{Client, json};
+use kv_fixture::{Cluster, block_on};
 use serde_json::json as value;
 use std::net::SocketAddr;
 
@@ -59,7 +59,7 @@ fn assert_idle_connections_are_probed(cluster: &Cluster) {
         let socket = std::net::TcpStream::connect(address).expect("the server is listening");
         let ports = [address, socket.local_addr().expect("it is connected")]
             .map(|end| format!(":{:04X}", end.port()));
-        kv_testing::wait_until("the connection has a keepalive timer", || {
+        kv_fixture::wait_until("the connection has a keepalive timer", || {
             std::fs::read_to_string("/proc/net/tcp").expect("Linux lists its sockets").lines().any(
                 |line| {
                     let columns: Vec<&str> = line.split_whitespace().collect();

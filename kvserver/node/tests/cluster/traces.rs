@@ -5,7 +5,7 @@ use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
 use kv_cluster::protocol::ClientIdLease;
 use kv_cluster::{Cluster, Options};
 use kv_store::auth::{AuthChange, ROOT, Secret};
-use kv_testing::block_on;
+use kv_fixture::block_on;
 use kvclient::Patience;
 use kvclient::protocol::{KvCall, Server};
 use labrpc::real::RealHost;
@@ -38,7 +38,7 @@ impl Sink for Records {
 
 /// Sends gets to every server from nine clients, beginning with `first_id`, while `action` runs.
 fn send_gets(
-    servers: &kv_testing::Cluster,
+    servers: &kv_fixture::Cluster,
     records: &Rc<Records>,
     first_id: u32,
     credentials: Option<Credentials>,
@@ -71,7 +71,7 @@ fn send_gets(
 
 #[test]
 fn traces_verify_every_get() {
-    let mut servers = kv_testing::Cluster::start_with(3, |settings| {
+    let mut servers = kv_fixture::Cluster::start_with(3, |settings| {
         settings.trace = Some(settings.data.with_extension("trace"));
     });
     let records = Rc::new(Records::default());
@@ -84,7 +84,7 @@ fn traces_verify_every_get() {
 /// `kv put` and `kv delete` send their request with the handshake, and write no trace.
 #[test]
 fn traces_show_the_arrival_of_single_writes() {
-    let mut servers = kv_testing::Cluster::start_with(3, |settings| {
+    let mut servers = kv_fixture::Cluster::start_with(3, |settings| {
         settings.service = Some(kv_node::Service::Lab);
         settings.trace = Some(settings.data.with_extension("trace"));
     });
@@ -104,7 +104,7 @@ fn traces_show_the_arrival_of_single_writes() {
 }
 
 /// Stops the servers, and judges their traces together with the clients' records.
-fn assert_no_rule_fails(servers: &mut kv_testing::Cluster, mut records: Vec<Record>) -> Verdicts {
+fn assert_no_rule_fails(servers: &mut kv_fixture::Cluster, mut records: Vec<Record>) -> Verdicts {
     let mut header = None;
     for server in 1..=3 {
         servers.stop(server);

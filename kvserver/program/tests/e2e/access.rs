@@ -12,7 +12,7 @@ use kv_cluster::protocol::{ClientIdLease, Consistency::Strong};
 use kv_cluster::tls::rotation::RotationRequest;
 use kv_store::auth::Secret;
 use kv_store::{Command, Delete, Keys, Operation, Read as ReadKeys};
-use kv_testing::{Cluster, RequestCounts, block_on, wait_until};
+use kv_fixture::{Cluster, RequestCounts, block_on, wait_until};
 use kvclient::Patience;
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome, Server};
@@ -338,7 +338,7 @@ fn audit_records_name_what_was_requested(server: &AuthServer) {
     for (user, request, body, action, result) in rows {
         let old_lines = program.output_lines().len();
         if let Some(arguments) = request.strip_prefix("kv ") {
-            std::process::Command::new(kv_testing::program("kv"))
+            std::process::Command::new(kv_fixture::program("kv"))
                 .arg(format!("--servers={}", server.cluster.address(1)))
                 .arg(format!("--user={user}:{user}-secret"))
                 .args(arguments.split(' '))
@@ -382,7 +382,7 @@ fn no_log_level_hides_a_change_to_roles() {
 
 fn every_method_gets_a_complete_response_over_http2(server: &AuthServer) {
     block_on(async {
-        let client = kv_testing::etcd::Client::connect(server.etcd).await;
+        let client = kv_fixture::etcd::Client::connect(server.etcd).await;
         for path in ["/version", "/health", "/livez", "/readyz", "/metrics", "/v3/watch", "/none"] {
             let (status, _) = client.http(path, &[], "").await;
             let head = client.http_with_method("HEAD", path, &[], "").await;
@@ -418,7 +418,7 @@ fn every_grpc_method_is_counted(server: &AuthServer) {
     let (_, routes) = source.split_once("const ROUTES").expect("the routes");
     for method in routes.split('"').filter(|text| text.contains("pb.") && text.contains('/')) {
         let call = async {
-            let mut call = kv_testing::etcd::Client::connect(server.etcd).await.open(method).await;
+            let mut call = kv_fixture::etcd::Client::connect(server.etcd).await.open(method).await;
             // An empty field 1 creates a watch. To other methods, it is empty or malformed.
             call.send_body(vec![0, 0, 0, 0, 2, 0x0a, 0]);
             call.next::<()>().await

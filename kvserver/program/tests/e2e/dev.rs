@@ -2,7 +2,7 @@
 
 use crate::support::{http_ok, kvserver, number_after, output, parse_port};
 use kv_cluster::{Cluster, Options};
-use kv_testing::{Program, block_on, wait_for};
+use kv_fixture::{Program, block_on, wait_for};
 use kvclient::Patience;
 use labrpc::process::{free_addresses, http};
 use nix::sys::signal::{Signal, kill};

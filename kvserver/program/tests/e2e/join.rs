@@ -6,7 +6,7 @@ use kv_cluster::protocol::NodeError;
 use kv_cluster::tls::rotation::{RotationRequest, Step};
 use kv_cluster::{Cluster, Files, NodeClient, Options, Tls};
 use kv_store::auth::{AuthChange, Secret};
-use kv_testing::{Program, block_on, wait_for};
+use kv_fixture::{Program, block_on, wait_for};
 use kvclient::Patience;
 use labrpc::context;
 use nix::sys::signal::Signal;
@@ -18,12 +18,12 @@ use tarpc::client::RpcError;
 
 /// A machine with its own directory and address. Its server gets its ID when it joins.
 struct Machine {
-    cluster: kv_testing::Cluster,
+    cluster: kv_fixture::Cluster,
 }
 
 impl Machine {
     fn new() -> Machine {
-        Machine { cluster: kv_testing::Cluster::new(1) }
+        Machine { cluster: kv_fixture::Cluster::new(1) }
     }
 
     fn command(&self, options: &[&str]) -> std::process::Command {
@@ -425,7 +425,7 @@ impl Drop for SetOnDrop<'_> {
 
 #[test]
 fn the_logged_command_admits_a_server_and_removes_the_one_that_it_replaces() {
-    let cluster = kv_testing::Cluster::start(1);
+    let cluster = kv_fixture::Cluster::start(1);
     let kv = |arguments: &str| {
         let mut shell = labrpc::process::command("sh");
         shell.args(["-c", &format!("echo secret | \"$0\" {arguments}")]);

@@ -3,7 +3,7 @@
 use crate::support::{SINGLE_SERVER, kvserver, output, parse_port};
 use kv_cluster::certificates::{Holder, current_year, make};
 use kv_cluster::{Files, Options, Tls};
-use kv_testing::{Cluster, block_on, wait_for};
+use kv_fixture::{Cluster, block_on, wait_for};
 use labrpc::process::http;
 use std::fs;
 use std::process::Command;

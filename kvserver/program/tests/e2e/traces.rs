@@ -2,8 +2,8 @@
 
 use crate::support::{http_ok, number_after, output};
 use kv_node::etcd::messages::{PutRequest, PutResponse, RangeRequest, RangeResponse};
-use kv_testing::etcd::Client;
-use kv_testing::{Cluster, block_on, wait_for};
+use kv_fixture::etcd::Client;
+use kv_fixture::{Cluster, block_on, wait_for};
 use labrpc::process::command;
 use serde_json::Value;
 use std::collections::BTreeSet;

@@ -2,7 +2,7 @@
 
 use crate::support::http_ok;
 use kv_cluster::certificates::{Holder, current_year, make};
-use kv_testing::{Cluster, Program, wait_for};
+use kv_fixture::{Cluster, Program, wait_for};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 

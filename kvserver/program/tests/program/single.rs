@@ -1,7 +1,7 @@
 //! A single server that is started again and again: its signals, data directory and logs.
 
 use crate::support::{SINGLE_SERVER, http_ok, kvserver, parse_port};
-use kv_testing::{Cluster, Program, wait_for};
+use kv_fixture::{Cluster, Program, wait_for};
 use labrpc::process::http;
 use nix::sys::signal::Signal;
 use std::fs::{self, File};

@@ -1,7 +1,7 @@
 //! Starts and restores in the places where operators run them, and the advice if they fail.
 
 use crate::support::{SINGLE_SERVER, kvserver, output};
-use kv_testing::Program;
+use kv_fixture::Program;
 use labrpc::process::command;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

@@ -12,7 +12,7 @@ use kv_store::{
     Command, CommandError, Compare, Delete, Keys, MAX_OPERATIONS, Operand, Operation, Read,
     Relation, Txn,
 };
-use kv_testing::etcd::CallError;
+use kv_fixture::etcd::CallError;
 use kv_workload::put;
 use kvclient::protocol::Server;
 use labrpc::context;

@@ -5,7 +5,7 @@ use futures::future::join_all;
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_node::etcd::messages::{PutRequest, PutResponse};
 use kv_store::{Command, Delete, Keys, Operation};
-use kv_testing::etcd::encode_frame;
+use kv_fixture::etcd::encode_frame;
 use kv_workload::put;
 use labrpc::context;
 use scenario::Scenario;

@@ -3,7 +3,7 @@
 use super::servers::{Servers, wait_until};
 use kv_cluster::protocol::{Consistency, NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, Options};
-use kv_testing::etcd::{CallError, Client};
+use kv_fixture::etcd::{CallError, Client};
 use kvclient::{KvClient, Patience};
 use labrpc::context;
 use labrpc::schema::Node;

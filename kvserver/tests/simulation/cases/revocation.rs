@@ -8,7 +8,7 @@ use kv_cluster::{Cluster, Options};
 use kv_node::etcd::messages::*;
 use kv_store::auth::{Access, AuthChange, Permission, Secret};
 use kv_store::{Command, Keys};
-use kv_testing::etcd::{Client, Stream};
+use kv_fixture::etcd::{Client, Stream};
 use kvclient::protocol::{KvCall, Server};
 use labrpc::{context, system};
 use scenario::Scenario;

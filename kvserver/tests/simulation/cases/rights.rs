@@ -8,7 +8,7 @@ use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::tls::ANY_SERVER;
 use kv_cluster::{Cluster, Files, Options, Tls};
 use kv_store::Keys;
-use kv_testing::etcd::Client;
+use kv_fixture::etcd::Client;
 use kvclient::protocol::{KvCall, Server};
 use labrpc::tcp::Stream;
 use labrpc::{context, system};

@@ -8,7 +8,7 @@ use kv_cluster::protocol::Consistency;
 use kv_cluster::tls::ANY_SERVER;
 use kv_node::etcd::messages as etcd;
 use kv_store::{Command, Keys, LeaseId, Pair, Read, ReadResult, Revision};
-use kv_testing::etcd::{Client, DEFAULT_WINDOW_BYTES};
+use kv_fixture::etcd::{Client, DEFAULT_WINDOW_BYTES};
 use kv_workload::{Error, REQUEST_TIMEOUT, execute};
 use labrpc::context;
 use prost::Message;

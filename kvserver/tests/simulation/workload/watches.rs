@@ -7,7 +7,7 @@ use super::cluster::{Cluster, failure, violated};
 use kv_node::etcd::messages as etcd;
 use kv_store::auth::ROOT;
 use kv_store::{Event, Keys, Revision};
-use kv_testing::etcd::{DEFAULT_WINDOW_BYTES, Stream, encode_frame};
+use kv_fixture::etcd::{DEFAULT_WINDOW_BYTES, Stream, encode_frame};
 use kv_workload::{Client, Environment, REQUEST_TIMEOUT, Violation, Watcher};
 use scenario::ScenarioResult;
 use std::rc::Rc;

@@ -24,8 +24,8 @@ use facts::Facts;
 use fastrand::Rng;
 use labs::error::CliError;
 use labs::targets::Workspace;
-use mutants::regions;
-use mutants::sources::{GeneratedMutant, Sources};
+use mutator::regions;
+use mutator::sources::{GeneratedMutant, Sources};
 use program::StepProgram;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -244,7 +244,7 @@ impl StepQuiz {
 
     fn is_off_by_one(&self, number: usize) -> bool {
         let Some(Version { change, origin }) = self.changed_version(number) else { return false };
-        *origin == Origin::Edit && change.mutant.kind == mutants::Kind::OffByOne
+        *origin == Origin::Edit && change.mutant.kind == mutator::Kind::OffByOne
     }
 
     /// Returns a question without text and choices that shows this step, and refers to the code of

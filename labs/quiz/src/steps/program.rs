@@ -8,10 +8,10 @@ use fastrand::Rng;
 use labs::error::CliError;
 use labs::student_files::StudentFiles;
 use labs::targets::{Binary, ErrorOutput, Workspace};
-use mutants::program::{self, Program};
-use mutants::sources::{GeneratedMutant, Sources};
-use mutants::tree::Tree;
-use mutants::{Kind, compile};
+use mutator::program::{self, Program};
+use mutator::sources::{GeneratedMutant, Sources};
+use mutator::tree::Tree;
+use mutator::{Kind, compile};
 use raftlab_cargo::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -217,7 +217,7 @@ fn reference_versions(
         // Find the function in the reference solution. Each file is read only once.
         let (text, bodies) = reference_files.entry(&candidate.path).or_insert_with(|| {
             let text = std::fs::read_to_string(root.join(&candidate.path)).unwrap_or_default();
-            let bodies = mutants::bodies(&text).unwrap_or_default();
+            let bodies = mutator::bodies(&text).unwrap_or_default();
             (text, bodies)
         });
         let Some(body) = bodies.iter().find(|body| body.name == candidate.function) else {

@@ -4,10 +4,10 @@
 use super::frame::{self, Misuse, Reader, Stuck, Termination};
 use super::socket::with_short_path;
 use super::{RequestHandler, cpu};
-use crate::early_end::{end_run, give_up};
+use crate::running::early_end::{end_run, give_up};
 use crate::scenario::Ending;
-use crate::thread_errors::StuckThread;
-use crate::{endless_loops, guard, watchdog};
+use crate::running::thread_errors::StuckThread;
+use crate::running::{endless_loops, guard, watchdog};
 use anyhow::bail;
 use labrpc::{NotImplemented, decode};
 use labrpc_interpose::{Misuse as ThreadMisuse, Stuck as WhyStuck};

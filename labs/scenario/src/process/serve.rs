@@ -26,7 +26,7 @@ pub(crate) fn serve(socket: &str, new_handler: fn() -> RequestHandler) -> anyhow
     // Accept connections on a new thread, because a forked child has only the thread that forked. A
     // new thread has the same stack size as those that execute runs, and has not generated any hash
     // map keys. The main thread only sleeps and polls, so it holds no lock during a fork.
-    let name = format!("{}cores", crate::panics::RUN_THREAD_PREFIX);
+    let name = format!("{}cores", crate::running::panics::RUN_THREAD_PREFIX);
     let acceptor =
         std::thread::Builder::new().name(name).spawn(move || accept(listener, new_handler));
     let acceptor = acceptor.context("cannot start a thread")?;

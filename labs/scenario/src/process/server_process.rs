@@ -3,7 +3,7 @@
 
 use super::frame::{self, Misuse, Reader, Stuck, Termination};
 use super::{RequestHandler, cpu, program};
-use crate::{guard, watchdog};
+use crate::running::{guard, watchdog};
 use labrpc::encode;
 use labrpc_interpose::{Limits, Misuse as ThreadMisuse, Stuck as StuckThread};
 use labrpc_sim::{Abort, Refused};

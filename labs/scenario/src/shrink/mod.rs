@@ -20,9 +20,10 @@ pub use ddmin::ddmin;
 
 use crate::judged_run::{RepeatPolicy, TracePolicy, run_and_judge};
 use crate::line::{CauseKind, RunSize, RunVerdict, ShrunkLine};
-use crate::run::run;
+use crate::running::run::run;
 use crate::scenario::Scenario;
-use crate::{failure_key, judge, thread_plan};
+use crate::reporting::{failure_key, judge};
+use crate::running::thread_plan;
 use anyhow::{Context, bail};
 use labrpc_sim::{FaultLog, Loss, Plan};
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,7 +9,7 @@ use crate::regions_by_file;
 use anyhow::anyhow;
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
-use mutants::regions::{split_solutions, stub};
+use mutator::regions::{split_solutions, stub};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 

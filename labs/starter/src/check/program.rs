@@ -11,7 +11,7 @@ use labs::error::CliError;
 use labs::run::{self, Suite};
 use labs::student_files::Part;
 use labs::targets::{Request, Seeds, Traces};
-use mutants::regions::{self, Region};
+use mutator::regions::{self, Region};
 use scenario::line::{Listed, RunLine};
 use std::process::Stdio;
 

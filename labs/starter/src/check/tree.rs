@@ -6,7 +6,7 @@ use labs::files::Files;
 use labs::files::mirror;
 use labs::student_files::{self, StudentFiles};
 use labs::targets::{self, Workspace};
-use mutants::sharing::{self, ModifiedPackages};
+use mutator::sharing::{self, ModifiedPackages};
 use std::process::{Command, Stdio};
 
 /// A distinct debug level, so that cargo keeps separate build artifacts for packages that differ

@@ -31,7 +31,9 @@ use values::{ParseResult, invalid_value, unknown_name};
 /// The path of the course file, relative to the workspace root.
 pub const PATH: &str = "labs/course.toml";
 /// A copy of what the kit's test programs list, which `cargo kit book --tables` stores.
-const TESTS_PATH: &str = "grading/grader/src/runner/scenarios.jsonl";
+pub const TESTS_PATH: &str = "labs/starter/src/course/scenarios.jsonl";
+/// The content of that file when this program was built.
+pub const STORED_TESTS: &str = include_str!("scenarios.jsonl");
 /// The settings that `rubric.toml` cannot have.
 const COURSE_SETTINGS: [&str; 4] = ["parts", "style", "store", "hand-in"];
 

@@ -1,7 +1,7 @@
 //! Three servers that share no files, and the writes that they have acknowledged.
 
 use crate::support::{kvserver, output};
-use kv_testing::{Program, wait_for, wait_until};
+use kv_fixture::{Program, wait_for, wait_until};
 use labrpc::process::{command, free_addresses};
 use serde_json::Value;
 use std::collections::BTreeMap;

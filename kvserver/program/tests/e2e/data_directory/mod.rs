@@ -7,7 +7,7 @@ mod files;
 mod machines;
 
 use files::{Content, Files};
-use kv_testing::wait_for;
+use kv_fixture::wait_for;
 use machines::{Machines, Setup};
 use std::collections::BTreeSet;
 use std::panic::catch_unwind;

@@ -7,7 +7,7 @@ use kv_node::etcd::messages::HashKVRequest;
 use kv_store::{
     Answer, Command as StoreCommand, Done, Keys, MAX_OPERATIONS, Operation, Put, Read, Txn,
 };
-use kv_testing::{Cluster, block_on, wait_for};
+use kv_fixture::{Cluster, block_on, wait_for};
 use labrpc::context;
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -128,7 +128,7 @@ impl Servers {
     }
 
     fn client(&self, server: u8) -> StoreClient {
-        let options = Options { timeout: kv_testing::TIMEOUT, ..Options::default() };
+        let options = Options { timeout: kv_fixture::TIMEOUT, ..Options::default() };
         StoreClient::new(vec![self.cluster.address(server).to_string()], options)
     }
 
@@ -145,7 +145,7 @@ impl Servers {
                 let request = async |node: &kv_cluster::NodeClient| {
                     node.execute(context(), fill.command(number)).await
                 };
-                let deadline = tokio::time::Instant::now() + kv_testing::TIMEOUT;
+                let deadline = tokio::time::Instant::now() + kv_fixture::TIMEOUT;
                 client.cluster.send_once(deadline, request).await.map(drop)
             };
             for first in numbers.clone().step_by(at_once) {
@@ -179,7 +179,7 @@ impl Servers {
             let address = self.cluster.etcd_address(server);
             let request = HashKVRequest::default();
             let hash = wait_for("there is memory for the hash", || {
-                kv_testing::etcd::json(address, "maintenance/hashkv", &request).ok()
+                kv_fixture::etcd::json(address, "maintenance/hashkv", &request).ok()
             });
             (summary, hash["hash"].clone(), hash["compact_revision"].clone())
         });
@@ -204,7 +204,7 @@ impl Servers {
 
     pub(super) fn wait_for_answer(&self, server: u8, request: &str) {
         let status = || self.shell(server, request, 0).output().expect("bash starts").status;
-        kv_testing::wait_until(request, || status().success());
+        kv_fixture::wait_until(request, || status().success());
     }
 
     /// Sends a request from several clients at once, and prints a row of the table.

@@ -3,7 +3,7 @@
 use super::command::{Kv, revision, run};
 use kv_cluster::backup;
 use kv_node::restore;
-use kv_testing::Cluster;
+use kv_fixture::Cluster;
 use std::fs::{self, File};
 
 #[cfg(unix)]

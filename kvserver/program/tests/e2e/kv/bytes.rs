@@ -3,7 +3,7 @@
 
 use super::command::{Kv, negative_result};
 use kv_cluster::backup;
-use kv_testing::Cluster;
+use kv_fixture::Cluster;
 use std::fs::{self, File};
 use std::io::{Cursor, Read, Write};
 use std::os::unix::ffi::OsStrExt;

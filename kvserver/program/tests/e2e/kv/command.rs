@@ -1,7 +1,7 @@
 //! Runs `kv` in the directory of a cluster, where it discovers the servers.
 
 use kv_node::Settings;
-use kv_testing::Cluster;
+use kv_fixture::Cluster;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 /// The path of `kv`, which belongs to another package.
-pub(crate) static KV: LazyLock<PathBuf> = LazyLock::new(|| kv_testing::program("kv"));
+pub(crate) static KV: LazyLock<PathBuf> = LazyLock::new(|| kv_fixture::program("kv"));
 
 /// The exit code, standard output and standard error.
 pub(crate) type Output = (i32, String, String);

@@ -1,7 +1,7 @@
 //! Reads earlier revisions, and compacts them automatically.
 
 use super::command::Kv;
-use kv_testing::{Cluster, wait_until};
+use kv_fixture::{Cluster, wait_until};
 use std::time::Duration;
 
 pub(crate) fn a_deletion_is_undone_by_importing_the_revision_before_it(cluster: &mut Cluster) {

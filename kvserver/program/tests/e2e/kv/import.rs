@@ -2,7 +2,7 @@
 
 use super::command::Kv;
 use kv_cluster::protocol::MAX_REQUEST_BYTES;
-use kv_testing::{Cluster, wait_until};
+use kv_fixture::{Cluster, wait_until};
 use std::fs;
 use std::io::Write;
 use std::process::Stdio;

@@ -1,7 +1,7 @@
 //! Single keys, transactions and generated load.
 
 use super::command::{Kv, negative_result};
-use kv_testing::{Cluster, block_on};
+use kv_fixture::{Cluster, block_on};
 use labrpc::context;
 use std::fs;
 

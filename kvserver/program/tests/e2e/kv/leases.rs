@@ -1,7 +1,7 @@
 //! Leases, and the service registrations that are built on them.
 
 use super::command::{Kv, negative_result, run};
-use kv_testing::{Cluster, wait_for, wait_until};
+use kv_fixture::{Cluster, wait_for, wait_until};
 use labrpc::process::Process;
 use std::io::{BufRead, BufReader};
 
@@ -99,7 +99,7 @@ fn a_paused_service_distinguishes_a_deregistration_from_an_expiry() {
     };
     let services = ["a:1", "b:1", "c:1"].map(|address| {
         let arguments = [&servers, "service", "run", "--ttl=600", "web", address];
-        let service = kv_testing::Program::start(&mut cluster.kv_command(&arguments));
+        let service = kv_fixture::Program::start(&mut cluster.kv_command(&arguments));
         wait_until("the service is registered", || kv("service list").contains(address));
         service.signal(SIGSTOP);
         service

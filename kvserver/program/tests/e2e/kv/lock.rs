@@ -1,7 +1,7 @@
 //! Tests locks and elections under failures.
 
 use super::command::{Kv, negative_result};
-use kv_testing::{Cluster, wait_until};
+use kv_fixture::{Cluster, wait_until};
 use std::fs;
 #[cfg(target_os = "linux")]
 use std::os::unix::process::CommandExt;

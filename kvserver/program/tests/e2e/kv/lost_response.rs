@@ -1,7 +1,7 @@
 //! When a response is lost, `kv` resends its write, and the retry must have no further effect.
 
 use super::command::Kv;
-use kv_testing::{Cluster, wait_until};
+use kv_fixture::{Cluster, wait_until};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -21,7 +21,7 @@ mod unresponsive;
 mod users;
 
 use command::{Kv, start_three_servers};
-use kv_testing::Cluster;
+use kv_fixture::Cluster;
 use std::fs;
 
 /// Runs checks one after the other. Each finds three ready servers without keys or leases, and

@@ -1,7 +1,7 @@
 //! Restarts of all servers: with one command, and during a watch.
 
 use super::command::{Kv, run};
-use kv_testing::{Cluster, wait_until};
+use kv_fixture::{Cluster, wait_until};
 use std::io::{BufRead, BufReader};
 use std::process::ChildStdout;
 use std::thread::sleep;

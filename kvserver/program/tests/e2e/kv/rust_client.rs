@@ -3,7 +3,7 @@
 use super::command::{Kv, run, start_three_servers};
 use super::lost_response::start_lossy_proxy;
 use kv_cluster::client::*;
-use kv_testing::Cluster;
+use kv_fixture::Cluster;
 use std::fs;
 use std::process::Command;
 use std::sync::{Arc, Mutex};

@@ -2,7 +2,7 @@
 //! addresses.
 
 use super::command::Kv;
-use kv_testing::{Cluster, wait_for, wait_until};
+use kv_fixture::{Cluster, wait_for, wait_until};
 use raftlab_types::Server;
 use std::fs;
 

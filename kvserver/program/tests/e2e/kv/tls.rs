@@ -3,7 +3,7 @@
 use super::command::{negative_result, run};
 use kv_cluster::Files;
 use kv_cluster::certificates::{Holder, current_year, is_due, make};
-use kv_testing::Cluster;
+use kv_fixture::Cluster;
 
 #[test]
 fn certificates_are_created_and_renewed() {

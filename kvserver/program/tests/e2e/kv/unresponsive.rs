@@ -3,7 +3,7 @@
 
 use super::command::{Kv, run};
 use kv_cluster::Options;
-use kv_testing::{Cluster, block_on, wait_for};
+use kv_fixture::{Cluster, block_on, wait_for};
 use kvclient::Patience;
 use labrpc::context;
 use raftlab_types::Server;

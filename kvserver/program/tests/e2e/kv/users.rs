@@ -2,7 +2,7 @@
 
 use super::command::Kv;
 use kv_node::replication::load;
-use kv_testing::{Cluster, wait_until};
+use kv_fixture::{Cluster, wait_until};
 use std::io::{BufRead, BufReader};
 
 /// Disables authentication as root, and deletes these users.

@@ -1,7 +1,7 @@
 //! Servers running two different versions form one cluster, and both versions of `kv` work with
 //! them. A cluster can be upgraded one server at a time under load, and downgraded again.
 
-use kv_testing::{Cluster, Program, TIMEOUT, wait_until};
+use kv_fixture::{Cluster, Program, TIMEOUT, wait_until};
 use std::env;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};

@@ -3,7 +3,7 @@
 
 use crate::cases::Servers;
 use kv_node::etcd::messages::*;
-use kv_testing::etcd::Client;
+use kv_fixture::etcd::Client;
 use scenario::Scenario;
 use serde_json::{Value, json as value};
 use std::time::Duration;

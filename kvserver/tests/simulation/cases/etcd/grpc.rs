@@ -4,7 +4,7 @@ use crate::cases::Servers;
 use flate2::Compression;
 use flate2::read::GzEncoder;
 use kv_node::etcd::messages::*;
-use kv_testing::etcd::encode_frame;
+use kv_fixture::etcd::encode_frame;
 use prost::Message;
 use scenario::Scenario;
 use std::io::Read;

@@ -2,7 +2,7 @@
 
 use crate::cases::Servers;
 use kv_node::etcd::messages::*;
-use kv_testing::etcd::{Client, Stream};
+use kv_fixture::etcd::{Client, Stream};
 use labrpc::Sink;
 use labrpc::schema::{Event, Record};
 use scenario::Scenario;

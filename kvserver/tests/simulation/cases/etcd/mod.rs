@@ -15,7 +15,7 @@ mod watches;
 use kv_node::etcd::messages::{
     LeaseGrantRequest, LeaseGrantResponse, SnapshotRequest, SnapshotResponse,
 };
-use kv_testing::etcd::Client;
+use kv_fixture::etcd::Client;
 use scenario::Scenario;
 
 async fn grant_lease(client: &Client, id: i64) {

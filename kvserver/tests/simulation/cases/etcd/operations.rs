@@ -5,7 +5,7 @@ use crate::cases::{Servers, wait_until};
 use kv_node::etcd::EtcdSnapshot;
 use kv_node::etcd::messages::*;
 use kv_store::Keys;
-use kv_testing::etcd::CallError;
+use kv_fixture::etcd::CallError;
 use scenario::Scenario;
 use serde_json::{Value, json as value};
 use std::time::Duration;

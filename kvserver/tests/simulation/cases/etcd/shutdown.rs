@@ -6,7 +6,7 @@ use kv_cluster::protocol::NodeError;
 use kv_cluster::{Cluster, NodeClient, Options};
 use kv_node::etcd::messages::*;
 use kv_store::{Command, Operation, Put};
-use kv_testing::etcd::{Client, encode_frame};
+use kv_fixture::etcd::{Client, encode_frame};
 use scenario::Scenario;
 use std::cell::Cell;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use futures::FutureExt;
 use kv_node::etcd::messages::*;
-use kv_testing::etcd::{CallError, Stream};
+use kv_fixture::etcd::{CallError, Stream};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -83,7 +83,7 @@ impl Queue<'_> {
         let mut call = self.pair.clients[side].open(method).await;
         // Without a value, this is also a `LockRequest`.
         let request = CampaignRequest { name: self.service.name(), lease, value: value.clone() };
-        call.send_body(kv_testing::etcd::encode_frame(&request).into());
+        call.send_body(kv_fixture::etcd::encode_frame(&request).into());
         while self.applied_index(side).await == before {}
         call
     }

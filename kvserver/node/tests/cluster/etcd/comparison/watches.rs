@@ -3,7 +3,7 @@
 use super::{ServerPair, has_inverted_range, random};
 use fastrand::Rng;
 use kv_node::etcd::messages::*;
-use kv_testing::etcd::Stream;
+use kv_fixture::etcd::Stream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
