@@ -91,6 +91,8 @@ pub use serve::{
 };
 pub use shared_cell::{STILL_BORROWED, SharedCell};
 pub use stub::{NotImplemented, panic_message};
+#[doc(hidden)]
+pub use stub::{invalid_output_message, invalid_output_problem};
 
 /// The schema of recorded events.
 pub use tracecheck_schema as schema;

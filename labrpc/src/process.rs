@@ -17,6 +17,10 @@ use std::time::Duration;
 /// Timeout for a response, long enough for a busy machine.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// Follows a server's name in the line that it prints once it has started.
+#[doc(hidden)]
+pub const SERVER_STARTED: &str = "is listening on";
+
 /// A running program. The program is killed on drop.
 #[derive(Debug)]
 pub struct Process(Child);

@@ -1,6 +1,7 @@
 //! Panic payloads: the marker for an unimplemented part of a lab, and message extraction for all
 //! panics.
 
+use crate::schema::Server;
 use std::any::Any;
 
 /// The panic payload of an unimplemented function.
@@ -29,6 +30,18 @@ pub fn panic_message(payload: &(dyn Any + Send)) -> &str {
     let stub = payload.downcast_ref::<NotImplemented>().map(|stub| &stub.what);
     let text = stub.or(payload.downcast_ref()).map(String::as_str);
     text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("no message")
+}
+
+const INVALID_OUTPUT: &str = " returned invalid output: ";
+
+/// Returns the message of the panic with which a driver rejects the output of a server's core.
+pub fn invalid_output_message(server: Server, problem: &str) -> String {
+    format!("the core of {server}{INVALID_OUTPUT}{problem}")
+}
+
+/// Returns the problem if this is an [`invalid_output_message`].
+pub fn invalid_output_problem(message: &str) -> Option<&str> {
+    message.split_once(INVALID_OUTPUT).map(|(_, problem)| problem)
 }
 
 /// Placeholder for a function body that the student has not written yet.

@@ -274,7 +274,7 @@ pub fn start_isolated(
 
 fn decode_response(me: Server, answer: &[u8]) -> Response {
     decode(answer).unwrap_or_else(|_| {
-        panic!("the core of {me} returned invalid output: its response cannot be decoded")
+        panic!("{}", labrpc::invalid_output_message(me, "its response cannot be decoded"))
     })
 }
 

@@ -102,7 +102,7 @@ pub fn assert_valid<'a>(
     request_of: impl Fn(Call) -> Option<&'a Req>,
 ) {
     if let Err(problem) = check(me, effects, peers, request_of) {
-        panic!("the core of {me} returned invalid output: {problem}");
+        panic!("{}", labrpc::invalid_output_message(me, &problem));
     }
 }
 

@@ -18,6 +18,7 @@ use labs::run::Suite;
 use labs::student_files::{self, StudentFiles};
 use mutator::regions;
 use mutator::tree::{BuildOutcome, Tree};
+use scenario::StepClaim;
 use scenario::last_result::SEEDS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -27,15 +28,11 @@ const DRAFTS_PATH: &str = "grading/drafts.toml";
 const SWITCHES_VAR: &str = "RAFTLAB_SWITCHES";
 
 /// A step of a chapter.
-#[derive(Debug, Default, PartialEq, Eq)]
 struct Step {
     title: String,
     /// The switches that this step turns off.
     switches: Vec<String>,
-    /// The numbers of the tests that the step names.
-    tests: Vec<String>,
-    /// Whether all other tests pass from this step on, and the named ones do not.
-    is_inverted: bool,
+    claim: StepClaim,
 }
 
 /// The students' files, with switches.
@@ -74,8 +71,7 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
             // Compare what the step claims with the tests that failed before it.
             let still_failing = failing_tests(&suites, &failing, &switches)?;
             for name in &failing {
-                let is_named = step.tests.iter().any(|test| name.starts_with(test));
-                let should_pass = if step.is_inverted { !is_named } else { is_named };
+                let should_pass = step.claim.covers(name);
                 match still_failing.get(name) {
                     Some(cause) if should_pass => {
                         report(format!("{name} does not pass yet: {cause}"))
@@ -122,7 +118,8 @@ fn steps(part: &str, page: &str) -> Vec<Step> {
 /// Parses the text of a step, which starts with its title.
 fn parse_step(part: &str, text: &str) -> Step {
     let title = text.lines().next().unwrap_or_default().to_owned();
-    let mut step = Step { title, ..Step::default() };
+    let claim = StepClaim::find_all(text).into_iter().next().unwrap_or_default();
+    let mut step = Step { title, switches: Vec::new(), claim };
 
     // A list item names functions before its colon. With ", again", students come back to the
     // first one and replace its draft.
@@ -136,12 +133,6 @@ fn parse_step(part: &str, text: &str) -> Step {
         } else {
             step.switches.extend(functions.iter().map(|function| switch("stub", part, function)));
         }
-    }
-
-    if let Some((_, rest)) = text.split_once("**Passes now:** ") {
-        let claim = rest.split("\n\n").next().unwrap_or_default();
-        step.tests = code_spans(claim);
-        step.is_inverted = claim.starts_with("everything else") || claim.starts_with("all but");
     }
     step
 }

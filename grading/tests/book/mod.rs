@@ -15,6 +15,7 @@ use grading::book::{self, tables};
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 use page::Page;
+use scenario::StepClaim;
 use std::collections::BTreeSet;
 
 /// Paths and commands that are not available to students, so the student pages must not mention
@@ -277,15 +278,13 @@ fn chapters_cover_every_function_and_test() {
                 missing.map(|region| format!("{path}: no step implements `{}`", region.function)),
             );
         }
-        let passing_lines: Vec<&str> =
-            steps.lines().filter(|line| line.starts_with("**Passes now:**")).collect();
-        let catch_all_steps =
-            passing_lines.iter().filter(|line| line.ends_with("everything else")).count();
-        if catch_all_steps != 1 {
+        let claims = StepClaim::find_all(steps);
+        let is_catch_all = |claim: &&StepClaim| claim.lists_exceptions && claim.tests.is_empty();
+        if claims.iter().filter(is_catch_all).count() != 1 {
             problems
                 .push(format!("{path}: one step must end with **Passes now:** everything else"));
         }
-        let unknown = passing_lines.iter().flat_map(|line| line.split('`').skip(1).step_by(2));
+        let unknown = claims.iter().flat_map(|claim| &claim.tests);
         let unknown = unknown
             .filter(|test| !names.tests.iter().any(|name| name.starts_with(&format!("{test}_"))));
         problems.extend(unknown.map(|test| format!("{path}: {test} is not the number of a test")));

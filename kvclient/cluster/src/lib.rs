@@ -18,6 +18,8 @@ pub mod handshake;
 mod hidden;
 pub mod join;
 pub mod json;
+#[doc(hidden)]
+pub mod last_entry;
 pub mod lease;
 pub mod lock;
 mod probe;

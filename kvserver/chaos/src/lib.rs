@@ -30,7 +30,6 @@ mod fault;
 mod finding;
 mod hosts;
 mod judge;
-mod last_entry;
 mod lesson;
 mod loss;
 mod missed_writes;

@@ -7,7 +7,7 @@
 
 use crate::copies;
 use crate::hosts::Host;
-use crate::last_entry::LastEntry;
+use kv_cluster::last_entry::LastEntry;
 use crate::traces::NextTrace;
 use anyhow::{Context, Result, anyhow};
 use labrpc::process::Process;

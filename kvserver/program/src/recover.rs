@@ -17,14 +17,15 @@ pub(crate) fn main(
     let data = settings.data.display();
     let to_failure = |error| Failure::failed(format!("cannot recover: {error}"));
     if !confirmed {
-        let (term, last_index) = kv_node::last_entry(&settings).map_err(to_failure)?;
+        let (term, index) = kv_node::last_entry(&settings).map_err(to_failure)?;
+        let last_entry = kv_cluster::last_entry::LastEntry { term, index };
         return Err(Failure::usage(format!(
-            "this would create a new cluster from {me} alone, using the data in {data}. Its last \
-             log entry is at index {last_index}, term {term}. Writes that the other servers \
-             acknowledged without {me} would be lost, and their data could no longer be used. If \
-             you can still start a majority, do that instead. If other data directories are \
-             available, use the one whose last entry has the highest term, breaking ties by the \
-             highest index. Copy the directory first, then rerun the command with --yes"
+            "this would create a new cluster from {me} alone, using the data in {data}. Its \
+             {last_entry} Writes that the other servers acknowledged without {me} would be lost, \
+             and their data could no longer be used. If you can still start a majority, do that \
+             instead. If other data directories are available, use the one whose last entry has \
+             the highest term, breaking ties by the highest index. Copy the directory first, then \
+             rerun the command with --yes"
         )));
     }
 

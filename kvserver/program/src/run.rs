@@ -106,7 +106,8 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     }
 
     log::print_line(&format!(
-        "{me} is listening on {}; {}; data: {data}",
+        "{me} {} {}; {}; data: {data}",
+        labrpc::process::SERVER_STARTED,
         node.address(),
         listeners.describe_addresses()
     ));

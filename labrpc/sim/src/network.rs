@@ -327,7 +327,7 @@ impl Call {
         let network = &self.wire.network;
         let Some((server, handler)) = network.nodes.handler(self.wire.to, self.wire.service) else {
             let reason = if network.nodes.incarnation(self.wire.to).is_alive() {
-                &format!("the node does not serve {}", self.wire.service)
+                &format!("{} {}", labrpc::schema::NOT_SERVED, self.wire.service)
             } else {
                 "the receiver is down"
             };

@@ -1,7 +1,7 @@
 //! The errors of calls, as callers and traces see them.
 
 use labrpc::NoReply;
-use labrpc::schema::Node;
+use labrpc::schema::{NOT_SERVED, Node};
 use labrpc::tcp::Unreachable;
 use std::io::ErrorKind;
 use tarpc::ServerError;
@@ -16,7 +16,7 @@ pub(crate) fn unknown_address(node: Node) -> ServerError {
 }
 
 pub(crate) fn unknown_service(service: &str) -> ServerError {
-    ServerError::new(ErrorKind::NotFound, format!("the node does not serve {service}"))
+    ServerError::new(ErrorKind::NotFound, format!("{NOT_SERVED} {service}"))
 }
 
 /// Returns whether the error means that there is no working connection to this service. Each

@@ -1,7 +1,7 @@
 //! Runs the student's code and its changes, and creates the questions.
 
 use crate::changed::{MutatedProgram, UNCHANGED, with_change};
-use crate::played::{Failures, ForkId, ReplayedRun, Run, ScriptFile, consequence, without_details};
+use crate::played::{Failures, ForkId, ReplayedRun, Run, ScriptFile, consequence};
 use crate::question::{Question, change_location};
 use crate::run::{RUN_TIMEOUT, Trace, with_temp_dir};
 use anyhow::Context;
@@ -352,22 +352,21 @@ impl QuestionGenerator {
         let (_dir, program) = with_temp_dir(&with_change(&run.binary, number))?;
         let mut reports = Vec::new();
         program.run_within(&request, Some(RUN_TIMEOUT), |line| {
-            reports.push(consequence(&line, Failures::All).map(|report| without_details(&report)));
+            reports.push(consequence(&line, Failures::All).map(|report| report.without_details()));
         })?;
         reports.resize(seeds as usize, None);
         Ok(reports)
     }
 
     /// Whether the test reports this with the change, whatever the seed. Questions do not show the
-    /// seed.
+    /// seed, so `report` has no details.
     pub(crate) fn always_reports(
         &self,
         run: &Run,
         number: usize,
         report: &str,
     ) -> Result<bool, CliError> {
-        let report = Some(without_details(report));
-        Ok(self.reports(run, number)?.iter().all(|actual| *actual == report))
+        Ok(self.reports(run, number)?.iter().all(|actual| actual.as_deref() == Some(report)))
     }
 
     /// Returns these changes in random order, without those on lines that were already asked about.

@@ -7,6 +7,7 @@ use labs::step::Script;
 use labs::targets::Binary;
 use scenario::line::{CauseKind, Listed, RunLine, RunVerdict};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
 use tracecheck::schema::Record;
 
@@ -63,9 +64,9 @@ pub(crate) struct ChangeEffect {
     /// belongs to one step.
     pub(crate) fork: Option<(Fork, Outcome)>,
     /// The result of [`consequence`] for [`Failures::RulesOnly`].
-    pub(crate) rule_consequence: Option<String>,
+    pub(crate) rule_consequence: Option<Consequence>,
     /// The result of [`consequence`] for [`Failures::All`].
-    pub(crate) consequence: Option<String>,
+    pub(crate) consequence: Option<Consequence>,
 }
 
 /// The failures that count as the consequence of a change.
@@ -79,7 +80,7 @@ pub(crate) enum Failures {
 
 impl ReplayedRun {
     /// Returns the consequence of each change that has one.
-    pub(crate) fn consequences(&self, failures: Failures) -> BTreeMap<ChangeId, &str> {
+    pub(crate) fn consequences(&self, failures: Failures) -> BTreeMap<ChangeId, &Consequence> {
         let mut reports = BTreeMap::new();
         for (change, effect) in &self.effects {
             let report = match failures {
@@ -87,7 +88,7 @@ impl ReplayedRun {
                 Failures::All => &effect.consequence,
             };
             if let Some(report) = report {
-                reports.insert(*change, report.as_str());
+                reports.insert(*change, report);
             }
         }
         reports
@@ -95,10 +96,8 @@ impl ReplayedRun {
 
     /// Whether the test still passes with this change.
     pub(crate) fn passes(&self, change: ChangeId) -> bool {
-        self.effects
-            .get(&change)
-            .and_then(|effect| effect.consequence.as_deref())
-            .is_some_and(is_pass)
+        let effect = self.effects.get(&change);
+        effect.is_some_and(|effect| effect.consequence == Some(Consequence::Pass))
     }
 
     pub(crate) fn fork_id(&self, fork: Fork) -> ForkId {
@@ -106,34 +105,52 @@ impl ReplayedRun {
     }
 }
 
-/// The consequence of a change that no test detects.
-const PASS: &str = "Nothing: the test passes.";
-
-/// Whether this consequence means that the test passes.
-pub(crate) fn is_pass(consequence: &str) -> bool {
-    consequence == PASS
+/// The result of a run with a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Consequence {
+    Pass,
+    Violation { rule: &'static str, sentence: &'static str },
+    Expectation(String),
+    Panic,
 }
 
-/// Returns a report without the numbers that depend on the seed. Reports of rule violations contain
-/// none.
-pub(crate) fn without_details(report: &str) -> String {
-    if report.contains(" is broken: ") {
-        return report.to_owned();
+impl Consequence {
+    /// Returns the sentence without the numbers that depend on the seed.
+    pub(crate) fn without_details(&self) -> String {
+        match self {
+            Consequence::Expectation(sentence) => sentence.replace(|c: char| c.is_ascii_digit(), ""),
+            _ => self.to_string(),
+        }
     }
-    report.replace(|character: char| character.is_ascii_digit(), "")
 }
 
-/// Describes the result of a run in one sentence. Returns `None` if the result says little about
-/// the code.
-pub(crate) fn consequence(line: &RunLine, failures: Failures) -> Option<String> {
+impl fmt::Display for Consequence {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Consequence::Pass => formatter.write_str("Nothing: the test passes."),
+            Consequence::Violation { rule, sentence } => {
+                write!(formatter, "{rule} is broken: {sentence}")
+            }
+            Consequence::Expectation(sentence) => formatter.write_str(sentence),
+            Consequence::Panic => formatter.write_str("The code panics."),
+        }
+    }
+}
+
+/// Returns the result of a run, or `None` if it says little about the code.
+pub(crate) fn consequence(line: &RunLine, failures: Failures) -> Option<Consequence> {
     if line.verdict == RunVerdict::Pass {
-        return Some(PASS.to_owned());
+        return Some(Consequence::Pass);
     }
     let cause = line.cause.as_ref()?;
     match (cause.kind, cause.rule.as_deref().and_then(tracecheck::rule)) {
-        (CauseKind::Rule, Some(rule)) => Some(format!("{} is broken: {}", rule.id, rule.sentence)),
-        (CauseKind::Expectation, _) if failures == Failures::All => Some(cause.sentence.clone()),
-        (CauseKind::Panic, _) => Some("The code panics.".to_owned()),
+        (CauseKind::Rule, Some(rule)) => {
+            Some(Consequence::Violation { rule: rule.id, sentence: rule.sentence })
+        }
+        (CauseKind::Expectation, _) if failures == Failures::All => {
+            Some(Consequence::Expectation(cause.sentence.clone()))
+        }
+        (CauseKind::Panic, _) => Some(Consequence::Panic),
         _ => None,
     }
 }

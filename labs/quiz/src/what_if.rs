@@ -2,7 +2,7 @@
 //! answer comes from running the changed code.
 
 use crate::maker::QuestionGenerator;
-use crate::played::{Failures, ReplayedRun, without_details};
+use crate::played::{Failures, ReplayedRun};
 use crate::question::{Choice, Question, change_location, describe_change, format_diff};
 use labs::error::CliError;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ impl QuestionGenerator {
         // would be the same choice.
         let mut examples: BTreeMap<String, usize> = consequences
             .iter()
-            .map(|(number, report)| (without_details(report), *number))
+            .map(|(number, report)| (report.without_details(), *number))
             .collect();
         if examples.len() < MIN_CHOICES {
             return Ok(None);
@@ -50,10 +50,10 @@ impl QuestionGenerator {
         // Draw the answer first, and then find a change that always causes it. Most changes do not
         // affect a given test, so drawing a change would make "nothing" the usual answer.
         let target = self.rng.choice(examples.keys()).cloned().unwrap_or_default();
-        let matching = consequences.iter().filter(|(_, report)| without_details(report) == target);
+        let matching = consequences.iter().filter(|(_, report)| report.without_details() == target);
         let mut selected = None;
         for number in self.unused_changes(matching.map(|(number, _)| *number)) {
-            if self.always_reports(run, number, consequences[&number])? {
+            if self.always_reports(run, number, &target)? {
                 selected = Some(number);
                 break;
             }
@@ -74,7 +74,7 @@ impl QuestionGenerator {
                 let other = describe_change(self.change(number), &self.program.sources);
                 why = format!("is the result of a different change: {other}.");
             }
-            choices.push(Choice { text: consequences[&number].to_owned(), why });
+            choices.push(Choice { text: consequences[&number].to_string(), why });
         }
 
         let change = self.change(correct).clone();

@@ -2,7 +2,7 @@
 //! look it up.
 
 use crate::maker::QuestionGenerator;
-use crate::played::{Failures, ReplayedRun, Run, is_pass, without_details};
+use crate::played::{Consequence, Failures, ReplayedRun, Run};
 use crate::question::{Question, change_location, deletions, line_choices, lines_around};
 use labs::error::CliError;
 
@@ -43,15 +43,15 @@ impl QuestionGenerator {
         let deletion_indexes = deletions(&self.program.changes, &self.program.sources);
         reports.retain(|number, _| deletion_indexes.contains(&(number - 1)));
         let failing_changes =
-            reports.iter().filter(|(_, report)| !is_pass(report)).map(|(number, _)| *number);
+            reports.keys().copied().filter(|number| *reports[number] != Consequence::Pass);
 
         for correct in self.unused_changes(failing_changes) {
-            let report = without_details(reports[&correct]);
+            let report = reports[&correct].without_details();
 
             // The wrong lines are deletions with other reports. Prefer those in the same file and
             // function, because a line far from the others could be guessed from its number.
             let mut others: Vec<usize> = reports.keys().copied().collect();
-            others.retain(|number| without_details(reports[number]) != report);
+            others.retain(|number| reports[number].without_details() != report);
             self.rng.shuffle(&mut others);
             let change = self.change(correct).clone();
             others.sort_by_key(|other| {

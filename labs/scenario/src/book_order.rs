@@ -34,15 +34,36 @@ pub fn first_in_book_order(chapter: &str, part: &str) -> String {
 
 /// Returns the index of the first step after which the test passes.
 fn step(chapter: &str, test: &str) -> usize {
-    let mut claims = chapter.split(STEP_END).skip(1);
-    claims.position(|text| claims_test(text, test)).unwrap_or(usize::MAX)
+    StepClaim::find_all(chapter).iter().position(|claim| claim.covers(test)).unwrap_or(usize::MAX)
 }
 
-/// Returns whether the paragraph at the start of `text` says that the test passes. It lists
-/// prefixes of tests in backticks, which are either those that pass or the exceptions.
-fn claims_test(text: &str, test: &str) -> bool {
-    let claim: String = text.lines().take_while(|line| !line.is_empty()).collect();
-    let is_named = claim.split('`').skip(1).step_by(2).any(|prefix| test.starts_with(prefix));
-    let lists_exceptions = claim.starts_with("everything else") || claim.starts_with("all but");
-    if lists_exceptions { !is_named } else { is_named }
+/// Which tests pass after a step of a chapter.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StepClaim {
+    /// The prefixes of the tests that the step names.
+    pub tests: Vec<String>,
+    /// Whether all other tests pass, and the named ones do not.
+    pub lists_exceptions: bool,
+}
+
+impl StepClaim {
+    /// Returns the claims in a text, in order. Each is a paragraph with the tests in backticks.
+    pub fn find_all(text: &str) -> Vec<StepClaim> {
+        let mut claims = Vec::new();
+        for rest in text.split(STEP_END).skip(1) {
+            let paragraph: String = rest.lines().take_while(|line| !line.is_empty()).collect();
+            claims.push(StepClaim {
+                tests: paragraph.split('`').skip(1).step_by(2).map(str::to_owned).collect(),
+                lists_exceptions: paragraph.starts_with("everything else")
+                    || paragraph.starts_with("all but"),
+            });
+        }
+        claims
+    }
+
+    /// Returns whether the test passes after the step.
+    pub fn covers(&self, test: &str) -> bool {
+        let is_named = self.tests.iter().any(|prefix| test.starts_with(prefix));
+        if self.lists_exceptions { !is_named } else { is_named }
+    }
 }

@@ -46,6 +46,8 @@ use running::{guarantee, output, panics, student_log, supervisor, watchdog};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
+#[doc(hidden)]
+pub use book_order::StepClaim;
 pub use book_order::{first_in_book_order, sort_in_book_order};
 pub use external::connect;
 pub use labrpc_interpose::{Stuck, allocated, total_allocated};

@@ -254,9 +254,6 @@ impl Session {
 /// that file.
 fn strip_location(message: &str, file: &Path) -> String {
     let reason = message.strip_prefix(&format!("{}: ", file.display())).unwrap_or(message);
-    if let Some((_, step)) = reason.split_once(" cannot be read: ") {
-        return format!("invalid step: {step}");
-    }
     let line_and_reason = reason.strip_prefix("line ").and_then(|reason| reason.split_once(": "));
     line_and_reason.map_or(reason, |(_, reason)| reason).to_owned()
 }

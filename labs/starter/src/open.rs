@@ -60,6 +60,10 @@ pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
         }
         Some(text.replace(SERVER, OWN_SERVER))
     })?;
+    edit_file(files, "raft/tests/labs/harness.rs", |text| {
+        let (before, after) = text.split_once("Some(\"become_leader\")")?;
+        Some(format!("{before}None{after}"))
+    })?;
     files.insert(OWN_CORE.to_owned(), own_core()?.into_bytes());
     Ok(open_list)
 }

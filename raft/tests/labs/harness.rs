@@ -41,14 +41,18 @@ where
     explain_early_win(scenario::judged(setup.setting(seed), observe, move |sim| main(sim, tally)))
 }
 
+/// The function that takes office, if the core has a known one.
+const TAKE_OFFICE: Option<&str> = Some("become_leader");
+
 /// Reports the bug instead of the stub if a server wins before any vote has been requested.
-/// Students write the function that takes office after those that count votes. It is recognized by
-/// its instructions, because a starter in the open style must not name it.
+/// Students write the function that takes office after those that count votes.
 fn explain_early_win(run: Run) -> Run {
     let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending else { return run };
     let is_request =
         |record: &Record| matches!(record.event, Event::Send { kind: Kind::VoteRequest, .. });
-    if !stub.what.contains(": take office")
+    // A stub's message starts with its part and its function.
+    let function = stub.what.split(": ").nth(1);
+    if TAKE_OFFICE.is_none_or(|name| function != Some(name))
         || run.header.voters.len() < 2
         || run.records.iter().any(is_request)
     {

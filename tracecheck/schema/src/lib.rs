@@ -40,3 +40,8 @@ pub use record::{Header, Record, RunId, State};
 
 /// The schema version that this crate reads and writes. Files with any other version are rejected.
 pub const SCHEMA: u32 = 1;
+
+/// Starts the reason why a message was lost if its receiver has no handler. The name of the service
+/// follows. Stored traces contain this text, so it never changes.
+#[doc(hidden)]
+pub const NOT_SERVED: &str = "the node does not serve";

@@ -5,7 +5,7 @@
 //!   closes that pipe even if the test is killed.
 //! - Slowness is never a failure. A test that takes too long is reported as not judged.
 
-use labrpc::process::{Process, free_addresses, http};
+use labrpc::process::{Process, SERVER_STARTED, free_addresses, http};
 use raftlab_cargo::workspace_root;
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -139,7 +139,7 @@ impl Cluster {
         let description = format!("{} exited", name(server));
         wait(&description, || {
             let output = self.output(server);
-            if output.contains("is listening on") {
+            if output.contains(SERVER_STARTED) {
                 return Err(TestError::Failed(format!(
                     "{} lost acknowledged data, but started anyway:\n{}",
                     name(server),

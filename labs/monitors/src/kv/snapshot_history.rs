@@ -62,7 +62,7 @@ impl SnapshotHistory {
             Event::SnapshotTaken { index, .. } => {
                 let history = self.by_server.get_or_default(server);
                 history.snapshots.push(Taken(index));
-                let taken = Recorded { index, at: record.stamp() };
+                let taken = Recorded { index, at: record.at };
                 let previous = history.unsynced.replace(taken);
                 history.is_last_early = previous.is_some();
                 if let Some(previous) = previous {

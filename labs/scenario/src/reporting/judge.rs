@@ -227,9 +227,7 @@ fn from_panic(run: &Run, node: Node, t_ns: u64, message: &str, location: &str) -
 
     // The driver panics with this message if it cannot carry out a core's effects. Omit the
     // location, which would point into the kit.
-    if let Some(rest) = message.strip_prefix("the core of ")
-        && let Some((_, problem)) = rest.split_once(" returned invalid output: ")
-    {
+    if let Some(problem) = labrpc::invalid_output_problem(&message) {
         let text =
             format!("Your Raft core requested an invalid action: {problem} ({node} at {time}).");
         return Failure::new(CauseKind::Panic, vec![Row::new("invalid", text)], focus);

@@ -116,6 +116,9 @@ pub struct Rubric {
     /// inferred from the class list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub semicolons: bool,
+    /// Whether a deadline was read in this machine's time zone, because the course has none.
+    #[serde(skip)]
+    pub has_local_deadline: bool,
     /// Notes about settings that are ambiguous or have no effect.
     #[serde(skip)]
     pub notes: Vec<String>,

@@ -171,8 +171,8 @@ pub(super) fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Ti
     match dates::parse(&text, &zone) {
         Ok(ParsedDate::Exact(time)) => Ok(time),
         Ok(ParsedDate::Local(time)) => {
-            let is_noted = rubric.notes.iter().any(|note| note.contains("has no time zone"));
-            if rubric.zone.is_none() && !is_noted {
+            if rubric.zone.is_none() && !rubric.has_local_deadline {
+                rubric.has_local_deadline = true;
                 let name = zone.iana_name().unwrap_or("Europe/Berlin");
                 rubric.notes.push(format!(
                     "a deadline has no time zone, so this machine interprets it as {time}. Other \

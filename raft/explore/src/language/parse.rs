@@ -16,7 +16,7 @@ use raftlab_types::sorted::SortedMap;
 /// Why a script is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ScriptError {
-    #[error("line {number} cannot be read: {text}{}", usage_hint(text))]
+    #[error("line {number}: invalid step: {text}{}", usage_hint(text))]
     Syntax { number: usize, text: String },
     #[error("line {number}: unexpected `{word}` in `{text}`{}", usage_hint(text))]
     SurplusWord { number: usize, word: String, text: String },

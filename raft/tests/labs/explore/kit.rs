@@ -257,9 +257,9 @@ fn invalid_scripts_are_rejected() -> anyhow::Result<()> {
         ("servers s1 s3", "without gaps"),
         ("servers s1 s2\nreal s3", "unknown server s3"),
         ("servers s1 s2\nreal s1\ntimeout s7", "`timeout s7` names an unknown server"),
-        ("servers s1 s2\ndeliver s1->s2 vote 0", "line 2 cannot be read"),
-        ("servers s1 s2\nanswer s1->s2", "line 2 cannot be read"),
-        ("servers s1 s2\nmax_entries 0", "line 2 cannot be read"),
+        ("servers s1 s2\ndeliver s1->s2 vote 0", "line 2: invalid step"),
+        ("servers s1 s2\nanswer s1->s2", "line 2: invalid step"),
+        ("servers s1 s2\nmax_entries 0", "line 2: invalid step"),
         ("servers s1 s2\nexchange s1 s2 until s7 log=1", "names an unknown server"),
     ];
     for (text, expected_message) in cases {

@@ -84,7 +84,7 @@ fn an_invalid_script_is_explained() -> anyhow::Result<()> {
         (
             NoJoint,
             "\n    settle\n    elect s1 s2 s3\n",
-            "line 2 cannot be read: elect s1 s2 s3; write it like `elect s1 with s2 s3`",
+            "line 2: invalid step: elect s1 s2 s3; write it like `elect s1 with s2 s3`",
         ),
         (
             NoJoint,

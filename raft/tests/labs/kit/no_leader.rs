@@ -41,17 +41,13 @@ pub(super) fn a_wait_includes_its_deadline() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The stub of `become_leader` is recognized by the instructions that a starter gives it.
+/// The stub of `become_leader` is recognized whatever instructions a starter has given it.
 pub(super) fn an_early_win_is_not_a_stub() -> anyhow::Result<()> {
-    let source = include_str!("../../../src/core/election.rs");
-    let (before, _) = source.split_once("\n    pub(super) fn become_leader(").unwrap_or_default();
-    let marker = before.lines().last().unwrap_or_default();
-    ensure!(marker.contains("// region lab2a: take office"), "the instructions have changed");
-
     for (stub, after_ms, is_early_win) in [
         ("lab2a: become_leader: take office", 0, true),
+        ("lab2a: become_leader: you lead, and are your own leader: stop the timer", 0, true),
         ("lab2a: become_leader: take office", 1_000, false),
-        ("lab2a: count_votes: become leader", 0, false),
+        ("lab2a: count_votes: take office", 0, false),
     ] {
         let run = simulate(0, Setup::elections("kit_early_win", 3), async move |cluster| {
             cluster.sleep_ms(after_ms).await;

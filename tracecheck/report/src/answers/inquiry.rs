@@ -269,7 +269,7 @@ impl<'a> Inquiry<'a> {
         if let Some(Event::Lost { why, .. }) = loss {
             // The simulator records a loss if the receiver has no handler, but that is not a fault.
             let is_played = receiver.server().is_some_and(|server| self.is_played_by_test(server));
-            if is_played && why.starts_with("the node does not serve") {
+            if is_played && why.starts_with(tracecheck_schema::NOT_SERVED) {
                 return Some(format!("{was} not answered (the test plays this server)"));
             }
             return Some(format!("{was} lost ({})", escape_control(why)));
