@@ -1,4 +1,4 @@
-//! The points that a planted bug costs, and the section of `grading/POWER.md` that lists them.
+//! The points that a mutant costs, and the table in `grading/POWER.md` that lists them.
 
 use crate::json_lines::{Finding, Observation};
 use crate::results::MutantResult;
@@ -10,15 +10,7 @@ use std::fmt::Write;
 /// Each lab is worth 100 points, so a bug that costs more than this costs most of it.
 const HALF_LAB_POINTS: f64 = 50.0;
 
-const INTRODUCTION: &str = "
-## What a bug costs
-
-Each lab is worth 100 points under [the default rubric](../labs/book/instructors/points.md#points). The costs are lower bounds, because
-each bug ran only in its own part, and only with as many seeds as it took to catch it.
-
-| lab | bugs | median cost | bugs that cost more than half of the lab |
-|---|---:|---:|---:|
-";
+const TABLE_HEADER: &str = "| lab | mutants | median cost | mutants that cost more than half of the lab |\n|---|---:|---:|---:|\n";
 
 /// Returns the points that these findings cost in each part, if all other `tests` pass. A crash of
 /// the test program costs nothing, because the grader leaves it to the staff.
@@ -72,14 +64,10 @@ fn group_by_lab<'a>(
     labs
 }
 
-/// Returns the section, or an empty string if no cost is known.
-pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> String {
-    let labs = group_by_lab(mutants);
-    if labs.is_empty() {
-        return String::new();
-    }
-    let mut table = INTRODUCTION.to_owned();
-    for (lab, bugs) in labs {
+/// Returns a table with a row for each lab.
+pub(crate) fn table<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> String {
+    let mut table = TABLE_HEADER.to_owned();
+    for (lab, bugs) in group_by_lab(mutants) {
         let expensive_count = bugs.iter().filter(|bug| bug.cost > HALF_LAB_POINTS).count();
         let median = format_points(bugs[bugs.len() / 2].cost);
         let _ = writeln!(table, "| {lab} | {} | {median} | {expensive_count} |", bugs.len());

@@ -81,7 +81,9 @@ impl Recorder<'_> {
     fn record(&mut self, suites: &[Suite], script: &Path, file: &str) -> Result<(), CliError> {
         let trace = recording(suites, script, &self.scratch.join(file))?;
         let path = self.root.join(DEMOS_DIR).join(file);
-        if std::fs::read(&path).is_ok_and(|stored| stored == trace) {
+        if std::fs::read(&path)
+            .is_ok_and(|stored| without_version(&stored) == without_version(&trace))
+        {
             return Ok(());
         }
 
@@ -92,6 +94,13 @@ impl Recorder<'_> {
         std::fs::write(&path, trace)
             .map_err(|error| CliError::failed(format!("cannot write {}: {error}", path.display())))
     }
+}
+
+/// Returns a trace without the kit's version in its header, so that a release changes no demo.
+fn without_version(trace: &[u8]) -> String {
+    let text = String::from_utf8_lossy(trace);
+    let Some((before, rest)) = text.split_once(r#""kit":""#) else { return text.into_owned() };
+    format!("{before}{}", rest.trim_start_matches(|character| character != '"'))
 }
 
 /// Runs the script with the program from these suites, and returns the trace.

@@ -1,16 +1,18 @@
-//! `cargo kit page`: adds new results to `grading/results`, and writes the page that summarizes
-//! them.
+//! `cargo kit page`: adds new results to `grading/results`, and updates the tables on the page that
+//! summarizes them.
 //!
-//! The page depends only on the stored results and the list of mutants and variants. Generating it
-//! builds and runs nothing, so it can lag behind the code.
+//! The tables depend only on the stored results and the list of mutants and variants. Generating
+//! them builds and runs nothing, so they can lag behind the code.
 
 use crate::bench::Course;
+use crate::book::block;
 use crate::cli::PageArguments;
 use crate::corpus::{self, MUTANTS_DIR, VARIANTS_DIR};
 use crate::costs;
 use crate::generated::summary::Summary;
 use crate::json_lines::{MutantVerdict, VariantVerdict};
 use crate::results::{self, Batch, MutantResult, Origin, Results, ResultsByPackage, VariantResult};
+use anyhow::{bail, ensure};
 use indicatif::HumanCount;
 use labs::error::CliError;
 use labs::files::Files;
@@ -37,7 +39,7 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     let default_path = root.join(PAGE_PATH);
     let path = arguments.out.as_deref().unwrap_or(&default_path);
     if arguments.check {
-        return check(&render(&all_results, &generated, &course.files), path);
+        return check(&render(&all_results, &generated, &course.files)?, path);
     }
 
     for file in arguments.matrix.iter().chain(&arguments.variants) {
@@ -54,13 +56,13 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     }
 
     let Some(package) = &arguments.package else {
-        return write(&render(&all_results, &generated, &course.files), path);
+        return write(&render(&all_results, &generated, &course.files)?, path);
     };
     let results = package_results(&all_results, package)?;
 
     // Only one section was requested, but the whole page must match the stored results.
     if has_new_results || arguments.generated.is_some() {
-        let _ = write(&render(&all_results, &generated, &course.files), &default_path)?;
+        let _ = write(&render(&all_results, &generated, &course.files)?, &default_path)?;
     }
     match &arguments.out {
         Some(out) => write(&section(package, results), out),
@@ -106,81 +108,40 @@ fn check(page: &str, path: &Path) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The figures in this text and in [`CONCLUSION`] are not in the results, because no command can
-/// repeat an experiment with bugs that the tests have not seen, or with readers.
-const INTRODUCTION: &str = "\
-# What the graded tests catch
-
-A bug counts as caught if it costs points in its own part: the one whose function it changes, or else the first in which it does harm. Bugs
-are planted one at a time, nearly all in the reference solution.
-
-## Bugs that the tests had not seen
-
-A model that had not read the tests took 15 bugs from other implementations' public reports, and planted them (`grading/mutants`, 1401 to
-1415). **Before any test was changed, 13 cost points in their own part**, one only in later parts, and one nowhere (with three seeds).
-
-| kind | bytes | large numbers | cluster size | leak | content of a reply | interruption |
-|---|---:|---:|---:|---:|---:|---:|
-| caught | 3 of 3 | 2 of 2 | 1 of 3 | 3 of 3 | 2 of 2 | 2 of 2 |
-
-The samples are small, and the model was asked for the kinds that the tests were written for, so expect more misses among other kinds.
-Known gaps: thresholds above 1 MiB, leaks of less than a byte per request, growth in a controller, and counters that a core starts at 0
-and that overflow after thousands of steps.
-
-For lab 0, a model that had read only the handouts and the solutions planted 60 bugs (1600 to 1679, except 1634 to 1639 and 1667 to 1669).
-**Before any test was changed, 51 cost points** (with ten seeds), including 15 of the 21 from public MapReduce labs. Most misses were limits
-on time or calls. With the tables, 12 of 15 further bugs (1701 to 1715) cost points before any test was changed, 8 of them only in the tables.
-For labs 1 and 3, such a model planted 20 public bugs, mostly of known kinds. **Before any test was changed, all 20 cost points.**
-
-`cargo kit generated --own-part` tries small mutations, such as a different comparison or a removed statement, against only their own part's
-tests without seeds. Of the 1,510 in labs 2 and 5, those catch 1,163, and `grading/harmless.toml` explains 266. Another 46 change no trace
-of their part, mostly because only later parts reach that code. The last 35 waste time, messages or disk space (model-labelled).
-Of the 443 in labs 1 and 3, they catch 287, and the file explains 84. The part's seeded tests catch 67 more, each with at least 8 of 10
-seeds. Four change only what later parts use. The last one lets a snapshot start early, which only 1 of 10 seeds notices.
-Labs 0, 4 and 6 have not been measured in this way.
-
-## Known bugs and correct code
-
-The planted bugs and the correct alternatives (`grading/variants`) are model-written, and the tests were tuned on them. The counts leave out
-mutations that are listed as harmless or equivalent. The last column says whether tests have been added since.
-
-| check | result | command | tests |
-|---|---:|---|---|
-";
-
-const CONCLUSION: &str = "
-## Do the reports name the cause?
-
-For those 20 bugs in labs 1 and 3, **the first report named the cause for 17**, and in part for 2 more (model-labelled). The reports were
-not tuned on them. A read that a new leader drops was blamed on the server that had forwarded it.
-
-## Repeat a measurement
-
-`cargo kit page` generates this page from `grading/results` and `grading/generated.json`, which record the commit of each result. To store
-new ones, run a command with `--format json`, and pass its output to `cargo kit page`. `cargo kit page --package raft` lists what each bug
-costs, and `cargo kit mutants --scenario adversary` what [the adversary](../labs/book/src/adversary.md) catches alone. It misses bugs that
-need several rare events in a row, or that only waste time; scripts and tables catch those.
-";
-
-/// Returns the whole page.
-pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files) -> String {
+/// Returns the page with up-to-date tables.
+///
+/// # Errors
+/// Returns an error if the page has no place for the results, or asks for an unknown table.
+pub fn render(
+    all_results: &ResultsByPackage,
+    generated: &Summary,
+    files: &Files,
+) -> anyhow::Result<String> {
     let mut results = Results::default();
     for package in all_results.values().cloned() {
         results.mutants.extend(package.mutants);
         results.variants.extend(package.variants);
         results.soak.extend(package.soak);
     }
-    let mutants = flatten_batches(&results.mutants);
 
-    let mut page = INTRODUCTION.to_owned();
+    let mut table = "| check | result | command |\n|---|---|---|\n".to_owned();
     for Figure { check, count, total, command, source } in figures(&results, generated) {
         let [count, total] = [count, total].map(|number| HumanCount(number as u64));
-        let age = age(source, all_results, generated, files);
-        let _ = writeln!(page, "| {check} | {count} of {total} | `{command}` | {age} |");
+        let remark = age_remark(source, all_results, generated, files);
+        let _ = writeln!(table, "| {check} | {count} of {total}{remark} | `{command}` |");
     }
-    page += &unmeasured_row(&results, files);
-    page += &exceptions(&results);
-    page + &costs::section(mutants.into_iter()) + CONCLUSION
+    table += &unmeasured_row(&results, files);
+
+    let text = String::from_utf8_lossy(files.get(PAGE_PATH).map_or(&[], Vec::as_slice));
+    let mut table = Some(table);
+    let page = block::replace(&text, |name| match name {
+        "results" => Ok(table.take()),
+        "exceptions" => Ok(Some(exceptions(&results))),
+        "costs" => Ok(Some(costs::table(flatten_batches(&results.mutants).into_iter()))),
+        _ => bail!("{PAGE_PATH} asks for the unknown table `{name}`; remove its marker"),
+    })?;
+    ensure!(table.is_none(), "{PAGE_PATH} has no table of results; add `<!-- made: results -->`");
+    Ok(page)
 }
 
 /// A row of the page's first table.
@@ -206,8 +167,8 @@ fn total_test_count(files: &Files) -> usize {
     packages.iter().map(|package| corpus::test_count(files, package)).sum()
 }
 
-/// Says whether tests have been added or removed since a figure was measured.
-fn age(
+/// Returns a remark if tests have been added or removed since a figure was measured.
+fn age_remark(
     source: Source,
     all_results: &ResultsByPackage,
     generated: &Summary,
@@ -232,11 +193,11 @@ fn age(
     }
 
     if outdated == 0 {
-        "today's"
+        ""
     } else if current > 0 {
-        "**partly older**"
+        ", partly with earlier tests"
     } else {
-        "**older**"
+        ", with earlier tests"
     }
 }
 
@@ -262,7 +223,7 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
 
     let mut figures = vec![
         Figure {
-            check: "Planted bugs caught",
+            check: "Mutants caught",
             count: caught,
             total: bugs.len(),
             command: "cargo kit mutants",
@@ -276,14 +237,14 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
             source: Source::Mutants,
         },
         Figure {
-            check: "Generated bugs caught in any part (a sample)",
+            check: "Generated mutants caught in any part (a sample)",
             count: mutations_caught,
             total: mutations,
             command: ".ci/nightly generated",
             source: Source::Generated,
         },
         Figure {
-            check: "Correct alternatives accepted",
+            check: "Variants accepted",
             count: accepted,
             total: variants.len(),
             command: "cargo kit variants",
@@ -310,7 +271,7 @@ fn unmeasured_row(results: &Results, files: &Files) -> String {
     match total.saturating_sub(measured.len()) {
         0 => String::new(),
         count => {
-            format!("| Planted bugs and alternatives that have no result yet | {count} | | |\n")
+            format!("| Mutants and variants that have no result yet | {count} | |\n")
         }
     }
 }
@@ -333,7 +294,7 @@ fn exceptions(results: &Results) -> String {
     for replay in flatten_batches(&results.soak).iter().flat_map(|scenario| &scenario.failures) {
         let _ = writeln!(list, "- **The reference fails:** `{replay}`");
     }
-    if list.is_empty() { list } else { format!("\nExceptions:\n\n{list}") }
+    list
 }
 
 /// Returns how a mutant's result differs from the desired one.

@@ -107,7 +107,10 @@ fn invalid_file_names_are_rejected() {
         (&["votes"][..], "the file name must be at least two digits followed by words"),
         (&["1-votes"], "the file name must be at least two digits followed by words"),
         (&["01-votes", "01-again"], "grading/mutants/01-votes.toml: 01-again has the same number"),
-        (&["lab2/01-votes", "01-again"], "grading/mutants/lab2/01-votes.toml: 01-again has the same"),
+        (
+            &["lab2/01-votes", "01-again"],
+            "grading/mutants/lab2/01-votes.toml: 01-again has the same",
+        ),
         (&["lab2/01-votes", "01-votes"], "grading/mutants/01-votes.toml has the same name"),
         (&[], "grading/mutants contains no .toml files, so there is nothing to run"),
     ] {

@@ -160,42 +160,37 @@ fn there_are_no_module_cycles() {
     }
 }
 
-/// The layers of the production server, from the bottom. A folder uses only the ones before it.
-const NODE_LAYERS: [&str; 16] = [
-    "error",
-    "secrets",
-    "settings",
-    "replication",
-    "storage",
-    "lineage",
-    "peers",
-    "requests",
-    "membership",
-    "certificates",
-    "api",
-    "access",
-    "etcd",
-    "network",
-    "lifecycle",
-    "node",
-];
+/// Fails if a crate's top-level module uses a later one. `layers` lists them all, from the bottom.
+fn assert_layers(package_dir: &str, layers: &str) {
+    let layer = |module: &str| {
+        let folder = module.split("::").next().unwrap_or_default();
+        let position = layers.split_whitespace().position(|layer| layer == folder);
+        position.unwrap_or_else(|| panic!("{module} belongs to no layer; add it to this test"))
+    };
+    let uses = module_dependencies(&testkit::workspace_root().join(package_dir).join("src"));
+    assert!(uses.len() > 10, "the modules of {package_dir} were not found");
+    for (module, used) in &uses {
+        let higher_layers = Vec::from_iter(used.iter().filter(|used| layer(used) > layer(module)));
+        assert!(higher_layers.is_empty(), "{module} uses {higher_layers:?}, from a higher layer");
+    }
+}
 
 #[test]
 fn server_folders_use_only_lower_layers() {
-    let layer = |module: &str| {
-        let folder = module.split("::").next().unwrap_or_default();
-        NODE_LAYERS.iter().position(|layer| *layer == folder).unwrap_or(NODE_LAYERS.len())
-    };
-    let uses = module_dependencies(&testkit::workspace_root().join("kvserver/node/src"));
-    for (module, used) in &uses {
-        assert!(
-            layer(module) < NODE_LAYERS.len() || module == "offline",
-            "{module} belongs to no layer"
-        );
-        let higher_layers: Vec<_> =
-            used.iter().filter(|used| layer(used) > layer(module)).collect();
-        assert!(higher_layers.is_empty(), "{module} uses {higher_layers:?}, from a higher layer");
-    }
+    assert_layers(
+        "kvserver/node",
+        "error secrets settings replication storage lineage peers requests membership certificates \
+         api access etcd network lifecycle node offline",
+    );
+}
+
+#[test]
+fn grader_modules_use_only_earlier_stages() {
+    assert_layers(
+        "grading/grader",
+        "text say html naming disk intake people hand_ins comparison grades sandbox runner page \
+         report delivery planted_bugs selftest cli commands interview exam dispatch",
+    );
 }
 
 #[test]

@@ -67,6 +67,10 @@ fn mutant_results() -> ResultsByPackage {
     RESULTS.clone()
 }
 
+fn render(results: &ResultsByPackage) -> String {
+    page::render(results, &Summary::default(), &files()).expect("the page has its markers")
+}
+
 fn variant(verdict: VariantVerdict) -> VariantLine {
     VariantLine {
         id: "small-chunks".to_owned(),
@@ -125,11 +129,23 @@ fn a_missing_file_is_not_reported_as_the_wrong_format() {
 fn the_page_is_up_to_date_and_short() {
     let results = results::load(&files()).expect("there are results");
     let page = std::fs::read_to_string(root().join("grading/POWER.md")).expect("the page exists");
+    let summary = Summary::load(&files()).expect("a summary");
     assert!(
-        page == page::render(&results, &Summary::load(&files()).expect("a summary"), &files()),
+        page == page::render(&results, &summary, &files()).expect("the page has its markers"),
         "update it with `cargo kit page`"
     );
     assert!(page.lines().count() <= 70, "it has {} lines", page.lines().count());
+}
+
+#[test]
+fn a_page_without_a_place_for_the_results_is_an_error() {
+    for (text, expected) in
+        [("# Ours\n", "has no table of results"), ("<!-- made: cost -->\n", "unknown table `cost`")]
+    {
+        let files = [("grading/POWER.md".to_owned(), text.into())].into();
+        let error = page::render(&ResultsByPackage::new(), &Summary::default(), &files);
+        assert!(error.expect_err(text).to_string().contains(expected), "{text}");
+    }
 }
 
 #[test]
@@ -180,11 +196,11 @@ fn failures_and_survivors_are_listed() {
     failed.findings.push(expectation_finding("lab2d_05_install_unreliable", 3));
     let results = with_lines(results, [Line::Variants(header()), Line::Variant(failed)]);
     assert!(page::section("raft", &results["raft"]).contains("What catches them: rule E3 (1)."));
-    let text = page::render(&results, &Summary::default(), &files());
+    let text = render(&results);
     for part in [
-        "| Planted bugs caught | 1 of 2 |",
+        "| Mutants caught | 1 of 2,",
         "that have no result yet | ",
-        "| Correct alternatives accepted | 0 of 1 |",
+        "| Variants accepted | 0 of 1,",
         "- `02-longer-log-wins`: A voter compares logs by length only and ignores the last term. \
          **No scenario catches it.**",
         "- **`small-chunks` does not pass** (lab2d_05_install_unreliable): ",
@@ -213,9 +229,9 @@ fn soak_results_are_added() {
     let mut results = ResultsByPackage::new();
     import::soak(&Course::discover().expect("a course"), &file, &mut results)
         .unwrap_or_else(|error| panic!("{error}"));
-    let text = page::render(&results, &Summary::default(), &files());
+    let text = render(&results);
     for part in [
-        "| Runs of the reference that pass | 8 of 9 |",
+        "| Runs of the reference that pass | 8 of 9,",
         "**The reference fails:** `cargo labs replay lab2a_01_first_leader 7`",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
@@ -267,8 +283,7 @@ fn a_bug_costs_the_points_of_the_failed_tests() {
     let render_page = |mutant: MutantLine| {
         let results =
             with_lines(ResultsByPackage::new(), [Line::Matrix(header()), Line::Mutant(mutant)]);
-        page::render(&results, &Summary::default(), &files())
-            + &page::section("raft", &results["raft"])
+        render(&results) + &page::section("raft", &results["raft"])
     };
     let [killed, survived] = mutants();
     let full_page = render_page(killed);
@@ -276,7 +291,7 @@ fn a_bug_costs_the_points_of_the_failed_tests() {
         full_page.contains("| lab2 | 1 | 7 | 0 |") && full_page.contains("`01-votes-twice` 7"),
         "{full_page}"
     );
-    assert!(!render_page(survived).contains("What a bug costs"));
+    assert!(!render_page(survived).contains("| lab2 |"));
 }
 
 #[test]
@@ -288,11 +303,11 @@ fn bugs_that_are_free_or_depend_on_luck_are_listed() {
     let free = MutantLine { id: "02-longer-log-wins".to_owned(), costs: [].into(), ..killed };
     let lines = [Line::Matrix(header()), Line::Mutant(lucky), Line::Mutant(free)];
     let results = with_lines(ResultsByPackage::new(), lines);
-    let text = page::render(&results, &Summary::default(), &files());
+    let text = render(&results);
     for part in [
-        "| Planted bugs caught | 1 of 2 |",
+        "| Mutants caught | 1 of 2,",
         "**A test fails, but it costs no points.**",
-        "| Caught with every set of seeds | 0 of 1 |",
+        "| Caught with every set of seeds | 0 of 1,",
         "**It costs no points with seeds 30 to 39, although it can lose acknowledged data.**",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
@@ -308,8 +323,8 @@ fn a_bug_must_cost_points_in_its_own_part() {
 
         let lines = [Line::Matrix(header()), Line::Mutant(mutant)];
         let results = with_lines(ResultsByPackage::new(), lines);
-        let text = page::render(&results, &Summary::default(), &files());
-        assert_eq!(text.contains("| Planted bugs caught | 1 of 1 |"), is_caught, "{text}");
+        let text = render(&results);
+        assert_eq!(text.contains("| Mutants caught | 1 of 1,"), is_caught, "{text}");
         assert_eq!(text.contains("but not in its own part.**"), !is_caught, "{text}");
     }
 }
@@ -322,15 +337,15 @@ fn figures_from_other_tests_are_marked() {
     let current = Header { scenarios, ..header() };
     let [killed, survived] = mutants().map(Line::Mutant);
     let steps = [
-        (vec![Line::Matrix(header()), killed.clone(), survived.clone()], "**older**"),
-        (vec![Line::Matrix(current.clone()), killed], "**partly older**"),
-        (vec![Line::Matrix(current), survived], "today's"),
+        (vec![Line::Matrix(header()), killed.clone(), survived.clone()], ", with earlier tests"),
+        (vec![Line::Matrix(current.clone()), killed], ", partly with earlier tests"),
+        (vec![Line::Matrix(current), survived], ""),
     ];
 
     let mut results = ResultsByPackage::new();
     for (lines, age) in steps {
         results = with_lines(results, lines);
-        let text = page::render(&results, &Summary::default(), &files());
-        assert!(text.contains(&format!("| `cargo kit mutants` | {age} |")), "{age}\n{text}");
+        let text = render(&results);
+        assert!(text.contains(&format!(" of 2{age} | `cargo kit mutants` |")), "{age}\n{text}");
     }
 }

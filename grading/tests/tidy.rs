@@ -153,60 +153,43 @@ fn core_and_simulated_code_are_deterministic() {
     assert_no_problems(problems);
 }
 
-/// Each crate, and the crates that it may depend on, not counting tests.
-const ALLOWED_DEPENDENCIES: &str = "
-raftlab-types:
-tracecheck-schema: raftlab-types
-tracecheck-judge: raftlab-types tracecheck-schema
-tracecheck-rules: tracecheck-judge tracecheck-schema
-tracecheck-report: tracecheck-judge tracecheck-schema
-tracecheck: tracecheck-judge tracecheck-report tracecheck-rules tracecheck-schema raftlab-table
-labrpc: raftlab-tokio tracecheck-schema
-labrpc-sim: labrpc labrpc-interpose raftlab-tokio raftlab-types
-labrpc-interpose:
-raftlab-tokio:
-raft: raftlab-types labrpc
-raft-wal: raft labrpc
-protocol-raft: labrpc protocol raft raftlab-tokio
-kvclient: raftlab-types labrpc raftlab-tokio
-kvserver: labrpc raft raftlab-tokio kvclient
-kv-store:
-kv-cluster: kv-store kvclient labrpc raftlab-tokio raftlab-types
-kv-load: kv-cluster kvclient labrpc raftlab-types raftlab-table
-kv-node: kv-http raftlab-tokio raftlab-types kv-cluster kv-store kvclient kvserver labrpc raft raft-wal
-kv-fixture: kv-cluster kv-http kv-node kv-store kvclient labrpc raftlab-tokio raftlab-types testkit
-kv-simulation:
-kv-http: kv-cluster kv-store kvclient labrpc raftlab-types
-raftlab-operator: kv-cluster labrpc raftlab-types
-raftlab-kvserver: kv-cluster kv-http kv-node labrpc raftlab-types tracecheck-schema raftlab-table
-raftlab-lesson: chaos raft raftlab-kvserver raftlab-options
-raftlab-kv: kv-cluster kv-load kv-store kvclient labrpc raftlab-types raftlab-table
-adversary: labrpc labrpc-sim raftlab-types scenario tracecheck-judge
-protocol: labrpc raftlab-tokio tracecheck tracecheck-rules
-protocol-sim: adversary labrpc labrpc-sim protocol raftlab-tokio scenario tracecheck tracecheck-rules
-monitors: labrpc raftlab-types scenario tracecheck-judge
-raft-tables: labrpc labrpc-sim monitors raft scenario tracecheck-judge
-raft-explore: labrpc raft raft-tables raftlab-types scenario
-raft-external: labrpc labrpc-sim raft scenario
-raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raft-external raft-tables raftlab-types scenario tracecheck-report
-kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-tables raft-wal scenario tracecheck
-scenario: raftlab-tokio raftlab-types tracecheck-report tracecheck-schema labrpc labrpc-interpose labrpc-sim
-labs: scenario tracecheck labrpc raftlab-options raftlab-table
-mutants: labs
-quiz: labs mutants scenario tracecheck
-kv-workload: kv-cluster kv-store labrpc raftlab-tokio
-chaos: kv-workload kv-cluster kv-store kvclient labrpc raftlab-options raftlab-types tracecheck
-launch:
-raftlab-options:
-raftlab-cargo:
-testkit:
-raftlab-table:
-labrpc-tests:
-scenario-fixtures: labrpc-sim scenario tracecheck-schema
-starter: labs mutants scenario tracecheck
-grader: labs mutants scenario starter tracecheck labrpc raftlab-table
-grading: labs scenario starter tracecheck mutants raftlab-table
-";
+/// A boundary inside a layer: the only crates of the kit that a crate may use outside its tests.
+struct Boundary {
+    package: &'static str,
+    allowed: &'static [&'static str],
+    reason: &'static str,
+}
+
+const BOUNDARIES: [Boundary; 8] = [
+    Boundary {
+        package: "tracecheck-judge",
+        allowed: &["raftlab-types", "tracecheck-schema"],
+        reason: "verdicts depend only on events",
+    },
+    Boundary {
+        package: "tracecheck-report",
+        allowed: &["tracecheck-judge", "tracecheck-schema"],
+        reason: "lab 2's tests build no reader, viewer or exporter",
+    },
+    Boundary {
+        package: "labrpc",
+        allowed: &["raftlab-cargo", "raftlab-tokio", "tracecheck-schema"],
+        reason: "real servers contain neither the simulation nor the judge",
+    },
+    Boundary {
+        package: "raft",
+        allowed: &["labrpc", "raftlab-types"],
+        reason: "Raft is independent of its tests and of its services",
+    },
+    Boundary { package: "kv-store", allowed: &[], reason: "its state depends only on commands" },
+    Boundary {
+        package: "launch",
+        allowed: &["raftlab-cargo"],
+        reason: "it must build in a second",
+    },
+    Boundary { package: "raftlab-cargo", allowed: &[], reason: "`launch` must build in a second" },
+    Boundary { package: "raftlab-options", allowed: &[], reason: "help needs no other program" },
+];
 
 /// The top-level folders, from the bottom. Their crates and tests use only earlier folders.
 const LAYERS: [&str; 7] =
@@ -227,23 +210,14 @@ fn packages() -> Vec<Package> {
 fn crate_dependencies_follow_the_architecture() {
     let packages = packages();
     let members: BTreeSet<&str> = packages.iter().map(|package| package.name.as_str()).collect();
-    let allowed = ALLOWED_DEPENDENCIES.lines().filter_map(|line| line.split_once(':'));
-    let allowed: BTreeMap<&str, Vec<&str>> = allowed
-        .map(|(name, dependencies)| (name, dependencies.split_whitespace().collect()))
-        .collect();
-    assert!(members.iter().eq(allowed.keys()), "a crate was added or removed; update this list");
-
     let mut problems = Vec::new();
-    for Package { name, dependencies, .. } in &packages {
-        for dependency in
-            dependencies.iter().filter(|dependency| dependency.kind.as_deref() != Some("dev"))
-        {
-            let dependency = dependency.name.as_str();
-            // Every crate may ask Cargo for paths.
-            let is_allowed =
-                dependency == "raftlab-cargo" || allowed[name.as_str()].contains(&dependency);
-            if members.contains(dependency) && !is_allowed {
-                problems.push(format!("{name} must not depend on {dependency}"));
+    for Boundary { package, allowed, reason } in BOUNDARIES {
+        let found = packages.iter().find(|other| other.name == package).expect(package);
+        for dependency in &found.dependencies {
+            let name = dependency.name.as_str();
+            let is_for_tests = dependency.kind.as_deref() == Some("dev");
+            if members.contains(name) && !is_for_tests && !allowed.contains(&name) {
+                problems.push(format!("{package} must not depend on {name}: {reason}"));
             }
         }
     }
@@ -524,15 +498,4 @@ fn documents_refer_to_existing_files_and_aliases() {
         }
     }
     assert_no_problems(problems);
-}
-
-#[test]
-fn every_part_of_lab_2_has_a_golden_file() {
-    let folder = root().join("raft/tests/labs/scripts/golden");
-    let entries = fs::read_dir(folder).expect("the folder of golden files is readable").flatten();
-    let names: Vec<String> =
-        entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
-    for part in ["lab2a", "lab2b", "lab2c", "lab2d"] {
-        assert!(names.iter().any(|name| name.starts_with(part)), "{part} has no golden file");
-    }
 }

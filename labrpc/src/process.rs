@@ -83,6 +83,24 @@ impl Drop for Process {
     }
 }
 
+/// Starts a shell that sends `signal` to its process group when its standard input closes, and sets
+/// `command` to start in that group. Only this process holds the other end of that pipe, so the
+/// system closes it however this process ends.
+///
+/// # Errors
+/// Returns an error if the shell cannot be started.
+#[cfg(unix)]
+#[doc(hidden)]
+pub fn spawn_group_guard(command: &mut Command, signal: &str) -> io::Result<Child> {
+    use std::os::unix::process::CommandExt;
+
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", &format!("read line; kill -s {signal} 0")]).process_group(0);
+    let shell = shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+    command.process_group(shell.id() as i32);
+    Ok(shell)
+}
+
 /// Returns a command for this program that does not inherit server settings from the environment.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);

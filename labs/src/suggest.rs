@@ -21,8 +21,10 @@ pub fn unknown_test(query: &str, names: &[String]) -> String {
 /// Returns the message for an unknown demo.
 pub fn unknown_demo(query: &str, names: &[String]) -> String {
     match &nearest(query, names)[..] {
-        [] => format!("unknown demo `{query}`; known demos: {}", list(names, "and")),
-        suggestions => format!("unknown demo `{query}`; did you mean {}?", list(suggestions, "or")),
+        [] => format!("unknown demo `{query}`; known demos: {}", tracecheck::join_and(names)),
+        suggestions => {
+            format!("unknown demo `{query}`; did you mean {}?", tracecheck::join_or(suggestions))
+        }
     }
 }
 
@@ -35,8 +37,8 @@ fn with_suggestions(prefix: String, query: &str, names: &[String]) -> String {
     let suggestions = if no_such_lab { vec![] } else { nearest(query, names) };
     match &suggestions[..] {
         [] if labs.is_empty() => format!("{prefix}; there are no tests"),
-        [] => format!("{prefix}; known labs: {}", list(&labs, "and")),
-        suggestions => format!("{prefix}; did you mean {}?", list(suggestions, "or")),
+        [] => format!("{prefix}; known labs: {}", tracecheck::join_and(&labs)),
+        suggestions => format!("{prefix}; did you mean {}?", tracecheck::join_or(suggestions)),
     }
 }
 
@@ -44,15 +46,6 @@ fn with_suggestions(prefix: String, query: &str, names: &[String]) -> String {
 fn labs(names: &[String]) -> Vec<String> {
     let labs = names.iter().map(|name| name.split('_').next().unwrap_or(name).to_owned());
     labs.collect::<std::collections::BTreeSet<_>>().into_iter().collect()
-}
-
-/// Joins the items with commas, and the last one with `conjunction`.
-pub(crate) fn list(items: &[String], conjunction: &str) -> String {
-    match items {
-        [] => String::new(),
-        [item] => item.clone(),
-        [rest @ .., last] => format!("{} {conjunction} {last}", rest.join(", ")),
-    }
 }
 
 /// Returns up to three similar names, best match first.

@@ -51,6 +51,8 @@ use tracecheck_report::{
 pub use judge_text::judge_text;
 pub use stopwatch::Stopwatch;
 pub use tracecheck_judge::wording::escape_control;
+#[doc(hidden)]
+pub use tracecheck_judge::wording::{join_and, join_or};
 pub use tracecheck_judge::{
     End, Judge, LocatedViolation, NotChecked, Offline, Overall, RuleClass, RuleInfo, UnknownRule,
     Verdict, Verdicts, Violation, Warning, Witness, is_from_real_cluster, order, rule, rules,

@@ -215,12 +215,17 @@ fn every_rule_has_traces_that_pass_fail_and_are_unknown() {
     assert_eq!(ids.len(), rules().len(), "two rules have the same ID");
 }
 
-/// The examples in the catalogue are the first failing traces. `UPDATE_EXAMPLES=1` rewrites them.
+/// The examples in the catalogue are the first failing traces. `RAFTLAB_UPDATE_GOLDEN=1` rewrites
+/// them.
 #[test]
 fn every_example_violates_its_rule_and_no_other() {
     for info in rules() {
         let text = violating_trace(info.id).text();
-        if std::env::var_os("UPDATE_EXAMPLES").is_some() {
+        // The second name is the one in the instructions of earlier releases.
+        if ["RAFTLAB_UPDATE_GOLDEN", "UPDATE_EXAMPLES"]
+            .iter()
+            .any(|name| std::env::var_os(name).is_some())
+        {
             let path = testkit::workspace_root()
                 .join(format!("tracecheck/judge/src/rules/examples/{}.jsonl", info.id));
             std::fs::write(&path, &text).expect("the example can be written");
@@ -228,7 +233,7 @@ fn every_example_violates_its_rule_and_no_other() {
         }
         assert_eq!(
             info.example, text,
-            "{}: the example is outdated; run this test with UPDATE_EXAMPLES=1",
+            "{}: the example is outdated; run this test with RAFTLAB_UPDATE_GOLDEN=1",
             info.id
         );
         let (_, verdicts) = judge_text(info.example).expect("the example is a valid trace");

@@ -2,11 +2,12 @@
 
 use crate::delivery::cli::{Command as Delivery, GradesArgument};
 use crate::grades::decisions::Verdict;
-use crate::grades::questions::{path_option, quote};
+use crate::grades::questions::path_option;
 use crate::intake::Scheme;
 use crate::sandbox::Level;
 use anyhow::{Context, anyhow};
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use scenario::shell_word;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::{Path, PathBuf};
 
@@ -134,8 +135,8 @@ pub enum Command {
 impl RunArguments {
     /// Returns the command that repeats this run for the whole class, without `--out`.
     pub(crate) fn command_line(&self) -> String {
-        let mut line = format!("cargo grade run {}", quote(&self.class.to_string_lossy()));
-        line.extend(self.part.iter().map(|part| format!(" --part {}", quote(part))));
+        let mut line = format!("cargo grade run {}", shell_word(&self.class.to_string_lossy()));
+        line.extend(self.part.iter().map(|part| format!(" --part {}", shell_word(part))));
         line += &path_option("--people", self.people.as_deref());
         line += &path_option("--times", self.times.as_deref());
         line += &path_option("--rubric", self.rubric.as_deref());

@@ -9,7 +9,6 @@ mod deductions;
 mod delivery;
 mod equal_parts;
 mod grades;
-mod imports;
 mod intake;
 mod locked;
 mod marks;

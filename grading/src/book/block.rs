@@ -7,7 +7,7 @@ const MARKER_PREFIX: &str = "<!-- made: ";
 
 /// Returns the page with each block replaced by the result of `generate`. If `generate` returns
 /// `None`, the block is left unchanged.
-pub(super) fn replace<E>(
+pub(crate) fn replace<E>(
     text: &str,
     mut generate: impl FnMut(&str) -> Result<Option<String>, E>,
 ) -> Result<String, E> {

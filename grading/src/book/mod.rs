@@ -9,7 +9,7 @@
 //! `steps` checks which tests pass after each step of a chapter; `follow` executes the pages'
 //! commands.
 
-mod block;
+pub(crate) mod block;
 mod follow;
 mod steps;
 pub mod tables;
@@ -26,10 +26,10 @@ use labs::cargo;
 use labs::error::CliError;
 use labs::files::Files;
 use mutator::tree::Tree;
+use starter::course::TESTS_PATH;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, ExitCode};
-use starter::course::TESTS_PATH;
 
 /// The directory that contains the books.
 pub const BOOK_DIR: &str = "labs/book/";

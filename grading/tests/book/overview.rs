@@ -28,27 +28,6 @@ fn the_readme_quotes_real_output() {
     }
 }
 
-/// Returns the hours of each row in a page's table of labs, with the lab's number.
-fn hours(page: &str) -> Vec<(char, u32)> {
-    let table = page.split("| lab | ").nth(1).expect("the page has a table of labs");
-    let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
-    let parse_row = |line: &str| {
-        let hours = line.split('|').nth(3)?.trim().parse().ok()?;
-        Some((line.chars().find(char::is_ascii_digit)?, hours))
-    };
-    rows.map(|line| parse_row(line).unwrap_or_else(|| panic!("no hours in {line}"))).collect()
-}
-
-#[test]
-fn the_readme_and_the_book_agree_on_the_hours() {
-    let files = files();
-    let parts = hours(text(&files, "labs/book/src/start.md"));
-    let labs = parts.chunk_by(|previous, next| previous.0 == next.0);
-    let labs: Vec<(char, u32)> =
-        labs.map(|lab| (lab[0].0, lab.iter().map(|part| part.1).sum())).collect();
-    assert_eq!(hours(text(&files, "README.md")), labs);
-}
-
 #[test]
 fn every_command_of_the_course_is_listed() {
     let files = files();

@@ -7,9 +7,9 @@
 
 use crate::copies;
 use crate::hosts::Host;
-use kv_cluster::last_entry::LastEntry;
 use crate::traces::NextTrace;
 use anyhow::{Context, Result, anyhow};
+use kv_cluster::last_entry::LastEntry;
 use labrpc::process::Process;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};

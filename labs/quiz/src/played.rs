@@ -118,7 +118,9 @@ impl Consequence {
     /// Returns the sentence without the numbers that depend on the seed.
     pub(crate) fn without_details(&self) -> String {
         match self {
-            Consequence::Expectation(sentence) => sentence.replace(|c: char| c.is_ascii_digit(), ""),
+            Consequence::Expectation(sentence) => {
+                sentence.replace(|c: char| c.is_ascii_digit(), "")
+            }
             _ => self.to_string(),
         }
     }

@@ -8,12 +8,12 @@
 //! in other processes, and fails the run if they answer differently. The [`Sample`] decides how
 //! many servers are replayed.
 
-use crate::running::early_end::is_breach;
 use crate::process::RequestHandler;
+use crate::reporting::judge;
+use crate::running::early_end::is_breach;
+use crate::running::{guard, output, thread_plan, watchdog};
 use crate::scenario::{Ending, Run, Scenario};
 use crate::text::{Row, shell_word};
-use crate::running::{guard, output, thread_plan, watchdog};
-use crate::reporting::judge;
 use labrpc_sim::Abort;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, OnceLock};

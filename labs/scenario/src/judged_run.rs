@@ -1,16 +1,16 @@
 //! Runs a scenario, judges the run, and writes its report and trace file.
 
-use crate::reporting::failure_key;
-use crate::running::guard::GuardError;
-use crate::reporting::inspection::Inspection;
-use crate::reporting::judge::{self, Failure};
 use crate::last_result::SEEDS;
 use crate::line::{Cause, CauseKind, FALSE_ACKNOWLEDGEMENT, RunLine, RunVerdict};
+use crate::reporting::failure_key;
+use crate::reporting::inspection::Inspection;
+use crate::reporting::judge::{self, Failure};
 use crate::reporting::report::{self, FailedRun};
-use crate::running::run::run;
-use crate::scenario::{Ending, Run, Scenario};
-use crate::running::{early_end, rerun, thread_plan};
 use crate::reporting::{false_acknowledgement, field_changes, stranded, trace_file};
+use crate::running::guard::GuardError;
+use crate::running::run::run;
+use crate::running::{early_end, rerun, thread_plan};
+use crate::scenario::{Ending, Run, Scenario};
 use anyhow::anyhow;
 use labrpc_sim::{Abort, Plan};
 use std::path::{Path, PathBuf};

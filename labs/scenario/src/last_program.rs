@@ -80,6 +80,7 @@ pub(crate) fn save_running() {
     if let (Some(package), Ok(program)) = (env::var_os("CARGO_MANIFEST_DIR"), env::current_exe()) {
         let root = raftlab_cargo::workspace_root();
         // The tests' results stand even if this cannot be saved.
-        let _ = save(&crate::reporting::trace_file::directory(), root, Path::new(&package), &program);
+        let _ =
+            save(&crate::reporting::trace_file::directory(), root, Path::new(&package), &program);
     }
 }

@@ -21,8 +21,8 @@
 
 mod book_order;
 mod commands;
-mod reporting;
-mod running;
+#[doc(hidden)]
+pub mod debug_text;
 pub mod external;
 mod judged_run;
 pub mod last_program;
@@ -31,6 +31,8 @@ pub mod line;
 mod packages;
 mod process;
 mod renamed;
+mod reporting;
+mod running;
 mod scenario;
 mod shrink;
 pub mod summary;
@@ -49,26 +51,26 @@ use std::sync::atomic::Ordering;
 #[doc(hidden)]
 pub use book_order::StepClaim;
 pub use book_order::{first_in_book_order, sort_in_book_order};
+pub use commands::moment::moment as report_moment;
+pub use commands::trials::ExtraTest;
 pub use external::connect;
 pub use labrpc_interpose::{Stuck, allocated, total_allocated};
 pub use labrpc_sim::{Abort, Fault, Misuse, Plan, report_progress, run_standalone};
 pub use line::ExplorationProgress;
-pub use commands::moment::moment as report_moment;
 pub use packages::{PROJECTS_DIR, packages_with_part};
-pub use running::panics::catch_panic;
-pub use running::platform::{PlatformLimits, platform_limits};
 #[cfg(target_os = "linux")]
 #[doc(hidden)]
 pub use process::socket;
 pub use process::{RequestHandler, program};
 pub use renamed::current_name;
+pub use running::panics::catch_panic;
+pub use running::platform::{PlatformLimits, platform_limits};
+pub use running::thread_errors::{StuckThread, describe_abort};
+pub use running::world::{ScenarioFuture, ScenarioResult, Setting, judged, running};
 pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
 pub use shrink::ddmin;
 pub use text::{list, shell_word};
-pub use running::thread_errors::{StuckThread, describe_abort};
 pub use tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
-pub use commands::trials::ExtraTest;
-pub use running::world::{ScenarioFuture, ScenarioResult, Setting, judged, running};
 
 /// The `main` of a test target with `harness = false`.
 ///

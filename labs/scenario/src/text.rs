@@ -17,19 +17,16 @@ impl Row {
 
 /// Formats a list: "s1, s2 and s3", or "none" if it is empty.
 pub fn list<T: ToString>(items: &[T]) -> String {
-    match items {
-        [] => "none".to_owned(),
-        [item] => item.to_string(),
-        [others @ .., last] => {
-            let others: Vec<String> = others.iter().map(T::to_string).collect();
-            format!("{} and {}", others.join(", "), last.to_string())
-        }
+    if items.is_empty() {
+        return "none".to_owned();
     }
+    tracecheck::join_and(&Vec::from_iter(items.iter().map(T::to_string)))
 }
 
 /// Quotes a path or name if necessary, so that it can be pasted into a shell.
 pub fn shell_word(text: &str) -> Cow<'_, str> {
-    if !text.is_empty() && text.chars().all(is_shell_safe) {
+    // A shell expands a tilde at the start of a word.
+    if !text.is_empty() && !text.starts_with('~') && text.chars().all(is_shell_safe) {
         Cow::Borrowed(text)
     } else if cfg!(windows) {
         Cow::Owned(format!("\"{text}\""))

@@ -119,7 +119,7 @@ impl<'a> HintBook<'a> {
                  E3. Run `cargo labs hint` with no arguments to get a hint for your next task, or name \
                  the test that has failed"
             ),
-            suggestions => format!("{prefix}; did you mean {}?", suggest::list(suggestions, "or")),
+            suggestions => format!("{prefix}; did you mean {}?", tracecheck::join_or(suggestions)),
         }
     }
 }

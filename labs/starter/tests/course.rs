@@ -7,7 +7,7 @@ use labs::syllabus::{self, Syllabus};
 use labs::upgrade::kit_record::{self, KitRecord};
 use labs::upgrade::plan::{self, Starter};
 use scenario::line::Listed;
-use starter::course::{TESTS_PATH, Course, LastDay, Rubric, secret};
+use starter::course::{Course, LastDay, Rubric, TESTS_PATH, secret};
 use starter::{Handout, Style, generate, publish};
 use tempfile::TempDir;
 

@@ -2,8 +2,7 @@
 //! killed.
 //!
 //! On Unix, the program joins the process group of a *guard*: a shell that waits for its standard
-//! input to close, and then kills the whole group. Only the test program holds the other end of
-//! that pipe, so the system closes it however the test program ends.
+//! input to close, and then kills the whole group.
 
 use std::io;
 use std::process::{Child, Command};
@@ -19,15 +18,8 @@ pub(crate) struct Family {
 impl Family {
     #[cfg(unix)]
     pub(crate) fn spawn(mut command: Command) -> io::Result<Family> {
-        use std::os::unix::process::CommandExt;
-        use std::process::Stdio;
-
-        // `read` returns when standard input is closed, and `kill 0` signals the shell's own group.
-        let mut guard = Command::new("/bin/sh");
-        guard.args(["-c", "read line; kill -s KILL 0"]).process_group(0);
-        let mut guard =
-            guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        match command.process_group(guard.id() as i32).spawn() {
+        let mut guard = labrpc::process::spawn_group_guard(&mut command, "KILL")?;
+        match command.spawn() {
             Ok(program) => Ok(Family { program, guard }),
             Err(error) => {
                 // End the guard: `wait` closes its standard input.

@@ -38,6 +38,8 @@ pub use overwrites::{Overwrite, Overwrites};
 pub use phrase::{is_rule_declaration, phrase};
 pub use subjects::{Subjects, term_of};
 pub use tracecheck_judge::wording::escape_control;
+#[doc(hidden)]
+pub use tracecheck_judge::wording::{join_and, join_or};
 pub use tracecheck_judge::{
     End, Judge, LocatedViolation, NotChecked, Offline, Overall, RuleInfo, UnknownRule, Verdict,
     Verdicts, Violation, Witness, is_from_real_cluster, order, rule, rules, sequence,

@@ -3,7 +3,7 @@
 use crate::cli::ShowArguments;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::lookup::Lookup;
-use crate::grades::questions::{command, quote};
+use crate::grades::questions::command;
 use crate::grades::record::{Status, Student, TestResult, format_points, lab_title, labs};
 use crate::grades::store::Store;
 use crate::report::summary;
@@ -11,6 +11,7 @@ use crate::text::single_line;
 use labs::error::CliError;
 use labs::run::wrap_report;
 use labs::suggest;
+use scenario::shell_word;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -80,7 +81,7 @@ fn overview(row: &Row, folder: &Path) -> String {
         }
     }
     if let Some(next) = student.results().find(is_other) {
-        let words = format!("show {} {}", quote(&row.member.id), next.test);
+        let words = format!("show {} {}", shell_word(&row.member.id), next.test);
         out.push_str(&format!(
             "\nOther tests that did not pass: {}. To see one, name it or its part: `{}`\n",
             counts.join(", "),

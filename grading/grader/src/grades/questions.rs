@@ -13,6 +13,7 @@ use crate::grades::term::Term;
 use crate::intake::{Concern, Flag, TimeSource};
 use crate::people::format_time;
 use jiff::Timestamp;
+use scenario::shell_word;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -68,7 +69,7 @@ impl Gradebook {
     /// Returns the questions about a student's ungraded tests and flags. With the `term`, the answers
     /// have their points.
     pub fn questions(&self, row: &Row, term: Option<&Term>) -> Vec<Question> {
-        let id = quote(&row.member.id);
+        let id = shell_word(&row.member.id);
         let mut reasons: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         for (name, part) in &row.student.parts {
             for test in part.results.iter().filter(|test| test.status == Status::NotGraded) {
@@ -179,7 +180,7 @@ impl Gradebook {
         let mut answers = Vec::new();
         for (label, action) in options {
             // Not `&&`: a clone also fails because of other students.
-            let command = self.commands(&quote(&row.member.id), parts, &action).join("; ");
+            let command = self.commands(&shell_word(&row.member.id), parts, &action).join("; ");
             let change =
                 |term: &mut Term| parts.iter().try_for_each(|part| term.apply(row, part, &action));
             let after = term.and_then(|term| term.preview(row, change));
@@ -249,13 +250,5 @@ fn folder_option(name: &str, folder: &Path) -> String {
 
 /// Returns an option with a space before it, or nothing if there is no path.
 pub(crate) fn path_option(name: &str, path: Option<&Path>) -> String {
-    path.map(|path| format!(" {name} {}", quote(&path.to_string_lossy()))).unwrap_or_default()
-}
-
-/// Quotes a word for the shell. An ID can be any text.
-pub(crate) fn quote(word: &str) -> String {
-    if word.chars().all(|ch| ch.is_alphanumeric() || "-_./@+".contains(ch)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', "'\\''"))
+    path.map(|path| format!(" {name} {}", shell_word(&path.to_string_lossy()))).unwrap_or_default()
 }

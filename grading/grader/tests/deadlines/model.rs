@@ -1,5 +1,5 @@
-//! A slow, obvious model of the rules in `deadlines.md` and `class.md`. It tries every combination
-//! of versions, and shares no code with the grader. Times are in hours.
+//! A slow, obvious model of the rules in `deadlines.md` and `versions.md`. It tries every
+//! combination of versions, and shares no code with the grader. Times are in hours.
 
 use super::class_list;
 use crate::delivery::row;

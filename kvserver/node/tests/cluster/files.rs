@@ -1,8 +1,8 @@
 //! The commands that work on a real data directory.
 
 use kv_cluster::protocol::Consistency;
-use kv_node::{ServerThread, Settings, adopt, last_entry, recover, restore};
 use kv_fixture::{Cluster, block_on};
+use kv_node::{ServerThread, Settings, adopt, last_entry, recover, restore};
 use kvclient::Patience;
 use labrpc::context;
 use std::fs;

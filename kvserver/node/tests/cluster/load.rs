@@ -1,9 +1,9 @@
 //! Tests the generator against a real server, over the native protocol and over HTTP. The server
 //! supports every kind of operation, and the resulting histories are linearizable.
 
+use kv_fixture::{Cluster, TIMEOUT, block_on};
 use kv_http::{Forwarder, HttpServer, Limits};
 use kv_load::{Http, Length, Native, Plan, Store, Workload, run};
-use kv_fixture::{Cluster, TIMEOUT, block_on};
 use raftlab_types::KvCall;
 use std::fs::File;
 use std::io::BufReader;

@@ -1,8 +1,8 @@
 //! Real sockets, and JSON over HTTP/1.
 
-use kv_node::etcd::messages::*;
 use kv_fixture::etcd::{Client, json};
 use kv_fixture::{Cluster, block_on};
+use kv_node::etcd::messages::*;
 use serde_json::json as value;
 use std::net::SocketAddr;
 

@@ -7,8 +7,8 @@
 use crate::support::kvserver;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kv_store::{CommandError, Keys, Read};
 use kv_fixture::{Cluster, wait_for};
+use kv_store::{CommandError, Keys, Read};
 use labrpc::process::http;
 use std::io::Write;
 use std::path::Path;

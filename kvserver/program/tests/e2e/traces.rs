@@ -1,9 +1,9 @@
 //! Records real processes, and checks their traces with `tracecheck`.
 
 use crate::support::{http_ok, number_after, output};
-use kv_node::etcd::messages::{PutRequest, PutResponse, RangeRequest, RangeResponse};
 use kv_fixture::etcd::Client;
 use kv_fixture::{Cluster, block_on, wait_for};
+use kv_node::etcd::messages::{PutRequest, PutResponse, RangeRequest, RangeResponse};
 use labrpc::process::command;
 use serde_json::Value;
 use std::collections::BTreeSet;

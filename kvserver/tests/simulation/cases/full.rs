@@ -5,6 +5,7 @@ use super::servers::assert_fails_with;
 use super::{Servers, wait_until};
 use kv_cluster::NodeClient;
 use kv_cluster::protocol::{Consistency, NodeError};
+use kv_fixture::etcd::CallError;
 use kv_node::etcd::messages::{
     HashKVRequest, HashKVResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
@@ -12,7 +13,6 @@ use kv_store::{
     Command, CommandError, Compare, Delete, Keys, MAX_OPERATIONS, Operand, Operation, Read,
     Relation, Txn,
 };
-use kv_fixture::etcd::CallError;
 use kv_workload::put;
 use kvclient::protocol::Server;
 use labrpc::context;

@@ -3,9 +3,9 @@
 use super::{Servers, wait_until};
 use futures::future::join_all;
 use kv_cluster::protocol::{Consistency, NodeError};
+use kv_fixture::etcd::encode_frame;
 use kv_node::etcd::messages::{PutRequest, PutResponse};
 use kv_store::{Command, Delete, Keys, Operation};
-use kv_fixture::etcd::encode_frame;
 use kv_workload::put;
 use labrpc::context;
 use scenario::Scenario;

@@ -3,9 +3,9 @@
 
 use super::Servers;
 use kv_cluster::protocol::Consistency;
+use kv_fixture::RequestCounts;
 use kv_node::etcd::messages::*;
 use kv_store::{Command, Keys, Operation, Read, Txn};
-use kv_fixture::RequestCounts;
 use kvclient::protocol::KvCall;
 use labrpc::context;
 use scenario::Scenario;

@@ -2,9 +2,9 @@
 
 use super::api::{Etcd, revision};
 use super::cluster::{Cluster, failure};
+use kv_fixture::etcd::DEFAULT_WINDOW_BYTES;
 use kv_node::etcd::messages::{HashKVRequest, HashKVResponse};
 use kv_store::auth::ROOT;
-use kv_fixture::etcd::DEFAULT_WINDOW_BYTES;
 use scenario::ScenarioResult;
 use std::collections::BTreeSet;
 

@@ -4,10 +4,10 @@
 use super::api::{Etcd, key_range, revision, to_pair};
 use super::clients::PREFIX;
 use super::cluster::{Cluster, failure, violated};
+use kv_fixture::etcd::{DEFAULT_WINDOW_BYTES, Stream, encode_frame};
 use kv_node::etcd::messages as etcd;
 use kv_store::auth::ROOT;
 use kv_store::{Event, Keys, Revision};
-use kv_fixture::etcd::{DEFAULT_WINDOW_BYTES, Stream, encode_frame};
 use kv_workload::{Client, Environment, REQUEST_TIMEOUT, Violation, Watcher};
 use scenario::ScenarioResult;
 use std::rc::Rc;

@@ -1,6 +1,6 @@
-//! Parses and prints `Debug` output, which is the only view of a core's fields that works for every
-//! design.
+//! `Debug` output as a tree, which prints more briefly.
 
+use scenario::debug_text;
 use std::fmt;
 
 /// Text that is nested more deeply than this is not parsed.
@@ -25,11 +25,7 @@ pub enum Value {
 impl Value {
     /// Parses a value. Text in any other notation becomes a single atom.
     pub fn parse(text: &str) -> Value {
-        let mut rest = text;
-        match parse_value(&mut rest, 0) {
-            Some(value) if rest.is_empty() => value,
-            _ => Value::Atom(text.to_owned()),
-        }
+        parse_value(text.trim(), 0)
     }
 
     /// Returns the name of the struct or variant, or the text of an atom.
@@ -167,58 +163,15 @@ fn closing_bracket(bracket: char) -> char {
     }
 }
 
-/// Consumes one value: a word, optionally followed by items in brackets.
-fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
-    if depth >= MAX_DEPTH {
-        return None;
-    }
-    let name = parse_word(rest)?;
-    let Some(bracket @ ('(' | '[' | '{')) = rest.chars().next() else {
-        return if name.is_empty() { None } else { Some(Value::Atom(name)) };
+fn parse_value(text: &str, depth: usize) -> Value {
+    let Some(composite) = debug_text::parse(text).filter(|_| depth < MAX_DEPTH) else {
+        return Value::Atom(text.to_owned());
     };
-    *rest = &rest[1..];
-
-    // Read items up to the closing bracket. A value that is followed by a colon is a key.
     let mut items = Vec::new();
-    loop {
-        if let Some(after) = rest.trim_start().strip_prefix(closing_bracket(bracket)) {
-            *rest = after.trim_start();
-            return Some(Value::Group { name, bracket, items });
-        }
-        let key_or_value = parse_value(rest, depth + 1)?;
-        if let Some(after_colon) = rest.strip_prefix(':') {
-            *rest = after_colon;
-            let value = parse_value(rest, depth + 1)?;
-            items.push((Some(key_or_value.to_string()), value));
-        } else {
-            items.push((None, key_or_value));
-        }
-        *rest = rest.strip_prefix(',').unwrap_or(rest);
+    for item in composite.items {
+        let field = debug_text::split_field(item);
+        let key = field.map(|field| parse_value(field.name, depth + 1).to_string());
+        items.push((key, parse_value(field.map_or(item, |field| field.value), depth + 1)));
     }
-}
-
-/// Consumes the text up to the next bracket, comma or colon outside a string.
-fn parse_word(rest: &mut &str) -> Option<String> {
-    let mut is_quoted = false;
-    let mut is_escaped = false;
-    let mut end = rest.len();
-    for (index, character) in rest.char_indices() {
-        if is_escaped {
-            is_escaped = false;
-        } else if character == '"' {
-            is_quoted = !is_quoted;
-        } else if is_quoted {
-            is_escaped = character == '\\';
-        } else if "()[]{},:".contains(character) {
-            end = index;
-            break;
-        }
-    }
-    if is_quoted {
-        return None;
-    }
-
-    let (word, after) = rest.split_at(end);
-    *rest = after;
-    Some(word.trim().to_owned())
+    Value::Group { name: composite.name.to_owned(), bracket: composite.open, items }
 }

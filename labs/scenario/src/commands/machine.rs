@@ -5,19 +5,19 @@
 //! `--timings`, they depend only on the scenario and the seed. A panic in the kit is reported as an
 //! ordinary result.
 
+use crate::commands::planted_violation::plant_and_judge;
+use crate::commands::tool_commands;
+use crate::commands::trials::Seeds;
 use crate::judged_run::{TracePolicy, run_and_judge};
 use crate::last_result::SEEDS;
 use crate::line::{Line, Listed, RunLine, RunVerdict};
+use crate::process;
+use crate::reporting::trace_file;
 use crate::running::output::{print, write_line};
-use crate::commands::planted_violation::plant_and_judge;
+use crate::running::{guarantee, thread_plan};
 use crate::scenario::Scenario;
 use crate::shrink::shrink;
 use crate::tools::Tools;
-use crate::commands::trials::Seeds;
-use crate::running::{guarantee, thread_plan};
-use crate::process;
-use crate::commands::tool_commands;
-use crate::reporting::trace_file;
 use anyhow::{Context, anyhow, bail};
 use labrpc_sim::Plan;
 use std::collections::BTreeMap;

@@ -6,10 +6,10 @@
 //! Safety (E6).
 
 use crate::line::PlantedLine;
-use crate::reporting::report::{self, FailedRun};
-use crate::scenario::{Ending, Run, Scenario};
 use crate::reporting::judge;
+use crate::reporting::report::{self, FailedRun};
 use crate::running::run;
+use crate::scenario::{Ending, Run, Scenario};
 use anyhow::{Context, bail};
 use tracecheck_schema::{Event, Record, Role, Server, Stamp, State, Term};
 

@@ -7,18 +7,18 @@
 //! - `explore` tries all interleavings within some bounds, and `bounds` lists the preset bounds. A
 //!   history that violates a property is saved as a script, the *counterexample*.
 
-use crate::running::guard::{self, GuardError, GuardOptions};
+use crate::commands::moment;
 use crate::judged_run::{TracePolicy, judge_finished_run};
 use crate::line::{ExplorationProgress, ExploredLine, Line, PresetLine, RunLine};
-use crate::running::output::print;
 use crate::process::program::Programs;
+use crate::reporting::trace_file;
+use crate::running::guard::{self, GuardError, GuardOptions};
+use crate::running::output::print;
+use crate::running::thread_errors::StuckThread;
 use crate::scenario::{Ending, Run, Scenario};
 use crate::text::shell_word;
-use crate::running::thread_errors::StuckThread;
 use crate::tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
 use crate::{external, process};
-use crate::commands::moment;
-use crate::reporting::trace_file;
 use anyhow::{Context, anyhow, bail};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

@@ -3,11 +3,11 @@
 use crate::judged_run::{JudgedRun, RepeatPolicy, TracePolicy, run_and_judge};
 use crate::last_result::{self, SEEDS};
 use crate::line::{RunLine, RunVerdict};
-use crate::scenario::Scenario;
-use crate::running::supervisor::{self, FAILURE_EXIT_CODE};
-use crate::running::output;
-use crate::summary;
 use crate::reporting::trace_file;
+use crate::running::output;
+use crate::running::supervisor::{self, FAILURE_EXIT_CODE};
+use crate::scenario::Scenario;
+use crate::summary;
 use anyhow::{anyhow, bail};
 use libtest_mimic::{Arguments, Failed, FormatSetting, Trial};
 use std::fs::OpenOptions;

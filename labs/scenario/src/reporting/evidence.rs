@@ -5,8 +5,8 @@
 //! - Reason: they are the same whether a rule, a monitor or a scenario has noticed the failure.
 //! - Rejected: more witnesses from each check, which would have to track them in passing runs too.
 
-use crate::reporting::judge::Failure;
 use crate::line::CauseKind;
+use crate::reporting::judge::Failure;
 use crate::reporting::{questions, stranded};
 use std::collections::BTreeSet;
 use tracecheck::answers::{Answer, Inquiry};

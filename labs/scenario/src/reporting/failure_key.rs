@@ -1,7 +1,7 @@
 //! Failure keys. All failures with the same cause share a key, regardless of the seed.
 
-use crate::reporting::judge::Failure;
 use crate::line::CauseKind;
+use crate::reporting::judge::Failure;
 
 /// Returns the key for a failure: the rule's ID (with a suffix unless the rule was violated), the
 /// location of a panic, or the failure's sentence as masked by [`from_message`].

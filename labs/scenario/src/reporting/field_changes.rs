@@ -1,12 +1,13 @@
 //! Renders a step of a server: its input, the fields that it changed, and the other fields.
 //!
 //! The only source is the text that `Debug` prints for the student's own types, so this module
-//! parses and shortens that text. A core in Python prints its objects as `Name(field=value)`.
+//! shortens that text.
 //!
 //! Fields that still have their initial values are left out. That removes the settings and the
 //! fields of later labs without knowing the design. Numbers and `None` stay, because they are what
 //! a forgotten assignment leaves.
 
+use crate::debug_text::{self, Composite, Field, parse};
 use crate::reporting::inspection::StepFields;
 use crate::reporting::report::{append_marked_row, append_row};
 use crate::text::seconds;
@@ -26,14 +27,6 @@ const MAX_UNCHANGED_FIELD_CHARS: usize = 170;
 const MAX_UNCHANGED_ROW_CHARS: usize = 440;
 /// Stands for the value of a field that a step has created or deleted.
 const UNSET: &str = "unset";
-
-/// A field of a struct or an entry of a map, as `Debug` prints it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Field<'a> {
-    name: &'a str,
-    separator: &'static str,
-    value: &'a str,
-}
 
 /// Returns the rows of the report.
 pub(crate) fn render(step: &StepFields) -> String {
@@ -197,47 +190,6 @@ fn summarize_structs(items: &[&str]) -> Option<String> {
     Some(format!("{}{}", if omitted > 0 { "…, " } else { "" }, runs[omitted..].join(", ")))
 }
 
-/// The `Debug` output of a struct, a tuple or a collection.
-struct Composite<'a> {
-    name: &'a str,
-    /// The opening bracket.
-    open: char,
-    items: Vec<&'a str>,
-}
-
-/// Splits a value into its items. Returns `None` for a number, a string or a plain name.
-fn parse(text: &str) -> Option<Composite<'_>> {
-    let (name, rest) = text.split_at(text.find(['{', '[', '(', '"'])?);
-    let open = rest.chars().next().filter(|open| *open != '"')?;
-    let content = rest[1..].strip_suffix(['}', ']', ')'])?;
-
-    // Split at the commas that are outside of strings and nested brackets.
-    let mut items = Vec::new();
-    let mut start = 0;
-    let mut depth = 0;
-    let mut is_quoted = false;
-    let mut characters = content.char_indices();
-    while let Some((offset, character)) = characters.next() {
-        match character {
-            '\\' => _ = characters.next(),
-            '"' => is_quoted = !is_quoted,
-            _ if is_quoted => {}
-            '{' | '[' | '(' => depth += 1,
-            '}' | ']' | ')' => depth -= 1,
-            ',' if depth == 0 => {
-                items.push(content[start..offset].trim());
-                start = offset + 1;
-            }
-            _ => {}
-        }
-    }
-    let last_item = content[start..].trim();
-    if !last_item.is_empty() {
-        items.push(last_item);
-    }
-    Some(Composite { name: name.trim(), open, items })
-}
-
 /// Returns the fields of a core, which may wrap its state, as in `Leader(Node { … })`.
 fn core_fields(text: &str) -> Vec<Field<'_>> {
     match parse(text) {
@@ -254,13 +206,9 @@ fn fields(text: &str) -> Vec<Field<'_>> {
     items.map(parse_field).collect::<Option<_>>().unwrap_or_default()
 }
 
+/// Returns a field, or an entry of a map whose key is a plain word.
 fn parse_field(item: &str) -> Option<Field<'_>> {
-    let is_name = |name: &str| name.chars().all(|ch| ch.is_alphanumeric() || ch == '_');
-    let is_keyword = item.split_once('=').is_some_and(|(name, _)| is_name(name));
-    let separator = if is_keyword { "=" } else { ": " };
-    let (name, value) = item.split_once(separator)?;
-    // After a bracket or a quote, the colon belongs to a nested value.
-    if name.contains(['{', '[', '(', '"']) { None } else { Some(Field { name, separator, value }) }
+    debug_text::split_field(item).filter(|field| !field.name.contains(['{', '[', '(', '"']))
 }
 
 fn truncate(text: &str, max_chars: usize) -> String {

@@ -7,8 +7,8 @@
 //! - Rejected: forbidding `HashMap`, which is correct Rust and works on Linux, where submissions
 //!   are graded.
 
-use crate::running::guarantee;
 use crate::packages::{PROJECTS_DIR, packages_with_part};
+use crate::running::guarantee;
 use std::fs;
 use std::path::Path;
 

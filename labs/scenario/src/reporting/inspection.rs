@@ -8,8 +8,8 @@
 //! design works and a passing run pays nothing. Rejected: fields in the trace, which would change
 //! every trace. A core in another process does not show its fields.
 
-use crate::reporting::judge::{Failure, Focus};
 use crate::line::CauseKind;
+use crate::reporting::judge::{Failure, Focus};
 use crate::running::panics;
 use crate::scenario::Run;
 use std::cell::RefCell;

@@ -5,9 +5,9 @@
 //! never triggered. A *witness* is a record of the trace that proves the failure.
 
 use crate::line::CauseKind;
+use crate::running::{early_end, thread_errors};
 use crate::scenario::{Ending, Expectation, Run, Scenario};
 use crate::text::{Row, seconds, section, with_citation};
-use crate::running::{early_end, thread_errors};
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
 use tracecheck::{RuleInfo, Verdict, Violation, Witness, escape_control};

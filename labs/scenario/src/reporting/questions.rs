@@ -1,11 +1,11 @@
 //! Adds a diagnosis to the report of a failed run: why there is no leader, or what happened to the
 //! client operation that the failure names. `tracecheck::answers` derives it from the trace.
 
-use crate::reporting::judge::Failure;
 use crate::line::CauseKind;
+use crate::reporting::judge::Failure;
+use crate::reporting::trace_file;
 use crate::scenario::Run;
 use crate::text::shell_word;
-use crate::reporting::trace_file;
 use std::path::Path;
 use tracecheck::answers::Inquiry;
 use tracecheck_schema::Op;

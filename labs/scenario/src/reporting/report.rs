@@ -6,16 +6,16 @@
 //! to reproduce and inspect the run. What happened comes before the rule, because students learn
 //! about servers and messages before they learn the rules.
 
-use crate::reporting::evidence::{self, Evidence};
-use crate::running::guard::GuardError;
-use crate::reporting::judge::Failure;
+use crate::external;
 use crate::line::CauseKind;
+use crate::reporting::evidence::{self, Evidence};
+use crate::reporting::judge::Failure;
 use crate::reporting::questions::{self, Diagnosis};
+use crate::reporting::{event_table, hash_order, server_states, trace_file, warnings};
+use crate::running::guard::GuardError;
+use crate::running::{guarantee, rerun};
 use crate::scenario::{Run, Scenario};
 use crate::text::{Row, shell_word, with_citation};
-use crate::reporting::{event_table, hash_order, server_states, trace_file, warnings};
-use crate::external;
-use crate::running::{guarantee, rerun};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tracecheck::answers::Inquiry;

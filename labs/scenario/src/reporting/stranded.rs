@@ -4,8 +4,8 @@
 //! The events that strand a request are often long before the end of the run, so the last events
 //! would not show them.
 
-use crate::reporting::judge::{Failure, Focus};
 use crate::line::CauseKind;
+use crate::reporting::judge::{Failure, Focus};
 use crate::text::{Row, seconds};
 use tracecheck::{Witness, escape_control};
 use tracecheck_schema::{Event, KvKind, Node, Op, Record, Server};

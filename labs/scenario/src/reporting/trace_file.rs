@@ -4,8 +4,8 @@
 //! failed, so that readers see the report's summary first. Rejected: storing the reason in a
 //! separate file, because trace files are shared on their own.
 
-use crate::reporting::judge::Failure;
 use crate::line::CauseKind;
+use crate::reporting::judge::Failure;
 use crate::scenario::Run;
 use labrpc::JsonLines;
 use std::fs::File;

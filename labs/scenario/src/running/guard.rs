@@ -13,9 +13,9 @@
 
 use crate::running::endless_loops;
 use crate::running::panics::{self, Panic, RUN_THREAD_PREFIX};
-use crate::scenario::{Ending, Run};
 use crate::running::thread_errors::StuckThread;
 use crate::running::watchdog;
+use crate::scenario::{Ending, Run};
 use labrpc_interpose::{Limits, Stuck, ThreadMonitor};
 use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};

@@ -4,8 +4,8 @@
 //! every run, which doubles the time; repeating only failures, which misses code that passes but is
 //! not reproducible.
 
-use crate::running::guard::GuardError;
 use crate::reporting::inspection::Inspection;
+use crate::running::guard::GuardError;
 use crate::running::output;
 use crate::running::run::run_inspected;
 use crate::scenario::{Run, Scenario};

@@ -1,11 +1,11 @@
 //! Runs a scenario once, on a new thread that is abandoned if the code gets stuck. The run inherits
 //! the calling thread's plan, which lists the faults that shrinking leaves out.
 
-use crate::running::guard::{self, GuardError};
-use crate::reporting::inspection::Inspection;
-use crate::scenario::{Ending, Run, Scenario};
 use crate::external;
+use crate::reporting::inspection::Inspection;
+use crate::running::guard::{self, GuardError};
 use crate::running::{output, thread_plan, world};
+use crate::scenario::{Ending, Run, Scenario};
 use labrpc_interpose::Stuck;
 use std::sync::{PoisonError, RwLock};
 

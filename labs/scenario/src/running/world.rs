@@ -2,9 +2,9 @@
 //! each record of the trace against the rules as it is recorded, and stops the run at the first
 //! violation. Most scenarios run in this way.
 
-use crate::scenario::{Ending, Expectation, Run};
-use crate::running::{early_end, guard, output, thread_plan, watchdog};
 use crate::reporting::inspection;
+use crate::running::{early_end, guard, output, thread_plan, watchdog};
+use crate::scenario::{Ending, Expectation, Run};
 use labrpc_sim::{Link, Options, Outcome, Sim};
 use std::cell::{Cell, RefCell};
 use std::future::Future;

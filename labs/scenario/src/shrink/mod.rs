@@ -20,10 +20,10 @@ pub use ddmin::ddmin;
 
 use crate::judged_run::{RepeatPolicy, TracePolicy, run_and_judge};
 use crate::line::{CauseKind, RunSize, RunVerdict, ShrunkLine};
-use crate::running::run::run;
-use crate::scenario::Scenario;
 use crate::reporting::{failure_key, judge};
+use crate::running::run::run;
 use crate::running::thread_plan;
+use crate::scenario::Scenario;
 use anyhow::{Context, bail};
 use labrpc_sim::{FaultLog, Loss, Plan};
 use std::collections::{BTreeMap, BTreeSet};

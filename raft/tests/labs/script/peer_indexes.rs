@@ -6,6 +6,7 @@
 //! is looking for.
 
 use raft::core::{Index, Server};
+use scenario::debug_text;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
@@ -16,7 +17,7 @@ pub(crate) type PeerIndexes = BTreeMap<&'static str, BTreeMap<String, Index>>;
 /// is contained in, a map keyed by server name.
 pub(crate) fn find_peer_indexes(core: &dyn Debug) -> PeerIndexes {
     let mut indexes = PeerIndexes::new();
-    for_each_number(&format!("{core:?}"), |names, number| {
+    for_each_number(&format!("{core:?}"), &mut Vec::new(), &mut |names, number| {
         let server = names.iter().rev().find_map(|name| parse_server(name));
         let index = names.iter().rev().find_map(|name| figure_2_name(name));
         if let (Some(server), Some(index)) = (server, index) {
@@ -44,41 +45,18 @@ fn figure_2_name(name: &str) -> Option<&'static str> {
 
 /// Calls `visit` for each number in a value's `Debug` output, passing the names of all enclosing
 /// fields and keys.
-fn for_each_number(text: &str, mut visit: impl FnMut(&[&str], u64)) {
-    // For each open bracket, the name of the current field or key.
-    let mut names = vec![""];
-    let mut start = 0;
-    let mut quoted = false;
-    let mut escaped = false;
-    for (offset, c) in text.char_indices() {
-        // Skip strings, which may contain brackets and commas.
-        if quoted {
-            quoted = escaped || c != '"';
-            escaped = !escaped && c == '\\';
-            continue;
-        }
-        if c == '"' {
-            quoted = true;
-            continue;
-        }
-
-        let word = text[start..offset].trim();
-        match c {
-            ':' | '=' => *names.last_mut().expect("there is an open bracket") = word,
-            '{' | '(' | '[' => names.push(""),
-            ',' | '}' | ')' | ']' => {
-                if let Ok(number) = word.parse() {
-                    visit(&names, number);
-                }
-                if c != ',' {
-                    names.pop();
-                }
-                if names.is_empty() {
-                    return;
-                }
-            }
-            _ => continue,
-        }
-        start = offset + 1;
+fn for_each_number<'a>(
+    text: &'a str,
+    names: &mut Vec<&'a str>,
+    visit: &mut dyn FnMut(&[&str], u64),
+) {
+    if let Ok(number) = text.parse() {
+        visit(names, number);
+    }
+    for item in debug_text::parse(text).map(|value| value.items).unwrap_or_default() {
+        let field = debug_text::split_field(item);
+        names.push(field.map_or("", |field| field.name));
+        for_each_number(field.map_or(item, |field| field.value), names, visit);
+        names.pop();
     }
 }

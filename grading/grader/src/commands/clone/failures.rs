@@ -1,12 +1,13 @@
 //! Records whose repository could not be cloned or updated, so that a run asks about them.
 
 use crate::cli::CloneArguments;
-use crate::grades::questions::{path_option, quote};
+use crate::grades::questions::path_option;
 use crate::intake::{Concern, Flag};
 use crate::people::{MatchedClass, Person};
 use crate::text::single_line;
 use anyhow::Context;
 use labrpc::atomic;
+use scenario::shell_word;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -28,10 +29,11 @@ pub(super) fn record<'a>(
     people: &[Person],
     cause: impl Fn(&Person) -> Option<&'a String>,
 ) -> anyhow::Result<()> {
-    let mut command = format!("cargo grade clone {}", quote(&arguments.class.to_string_lossy()));
+    let mut command =
+        format!("cargo grade clone {}", shell_word(&arguments.class.to_string_lossy()));
     command += &path_option("--people", arguments.people.as_deref());
     if let Some(url) = &arguments.url {
-        command += &format!(" --url {}", quote(&without_passwords(url)));
+        command += &format!(" --url {}", shell_word(&without_passwords(url)));
     }
 
     let mut flags = read(&arguments.class)?;

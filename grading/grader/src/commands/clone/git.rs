@@ -126,14 +126,7 @@ struct Guard(Child);
 impl Guard {
     /// Starts the shell, and sets `git` to start in its group, so that git is never unguarded.
     fn spawn(git: &mut Command) -> std::io::Result<Guard> {
-        use std::os::unix::process::CommandExt;
-
-        // `read` returns when the grader's end of the pipe closes, however the grader exits.
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", "read line; kill -s TERM 0"]).process_group(0);
-        let shell = shell.stdin(Stdio::piped()).spawn()?;
-        git.process_group(shell.id() as i32);
-        Ok(Guard(shell))
+        labrpc::process::spawn_group_guard(git, "TERM").map(Guard)
     }
 }
 

@@ -7,7 +7,7 @@ use crate::cli::ImportArguments;
 use crate::commands::class::{CLASS_LIST, RUBRIC, TIMES};
 use crate::commands::clone;
 use crate::grades::lock::Lock;
-use crate::grades::questions::{path_option, quote};
+use crate::grades::questions::path_option;
 use crate::grades::store::hash;
 use crate::hand_ins::imports::{self, Imported, Imports};
 use crate::hand_ins::table::{self, Table};
@@ -21,6 +21,7 @@ use crate::say::some_of;
 use anyhow::{Context, bail};
 use jiff::Timestamp;
 use labs::error::CliError;
+use scenario::shell_word;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use update::Update;
@@ -232,7 +233,7 @@ fn report(parts: &[String], lists: Lists<'_>, arguments: &ImportArguments) -> an
         }
     }
 
-    let mut command = format!("cargo grade run {}", quote(&arguments.class.to_string_lossy()));
+    let mut command = format!("cargo grade run {}", shell_word(&arguments.class.to_string_lossy()));
     command += &path_option("--people", arguments.people.as_deref());
     command += &path_option("--rubric", arguments.rubric.as_deref());
     say!(

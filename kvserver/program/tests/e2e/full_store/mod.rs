@@ -6,9 +6,9 @@ mod requests;
 mod servers;
 
 use futures::future::join_all;
+use kv_fixture::{block_on, etcd};
 use kv_node::etcd::messages::{PutRequest, PutResponse};
 use kv_store::Command;
-use kv_fixture::{block_on, etcd};
 use requests::{DELETIONS, Expected, REQUESTS, TRANSACTIONS, WATCHES};
 use servers::{Fill, Limit, Servers};
 use std::path::PathBuf;

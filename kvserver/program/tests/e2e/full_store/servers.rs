@@ -3,11 +3,11 @@
 use super::requests::{Expected, FUNCTIONS};
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{Options, StoreClient};
+use kv_fixture::{Cluster, block_on, wait_for};
 use kv_node::etcd::messages::HashKVRequest;
 use kv_store::{
     Answer, Command as StoreCommand, Done, Keys, MAX_OPERATIONS, Operation, Put, Read, Txn,
 };
-use kv_fixture::{Cluster, block_on, wait_for};
 use labrpc::context;
 use std::cell::Cell;
 use std::path::{Path, PathBuf};

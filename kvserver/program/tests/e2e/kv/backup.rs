@@ -2,8 +2,8 @@
 
 use super::command::{Kv, revision, run};
 use kv_cluster::backup;
-use kv_node::restore;
 use kv_fixture::Cluster;
+use kv_node::restore;
 use std::fs::{self, File};
 
 #[cfg(unix)]

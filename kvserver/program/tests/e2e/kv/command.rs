@@ -1,7 +1,7 @@
 //! Runs `kv` in the directory of a cluster, where it discovers the servers.
 
-use kv_node::Settings;
 use kv_fixture::Cluster;
+use kv_node::Settings;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};

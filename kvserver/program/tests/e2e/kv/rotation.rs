@@ -3,8 +3,8 @@
 use super::command::{Kv, start_three_servers};
 use kv_cluster::Files;
 use kv_cluster::certificates::{Holder, current_year, make};
-use kv_node::Settings;
 use kv_fixture::{Cluster, wait_until};
+use kv_node::Settings;
 use std::fs;
 
 /// Gives a server its own copy of the CA in `below/old`, as a join token does.

@@ -1,8 +1,8 @@
 //! `kv user`, `kv role` and `kv auth`.
 
 use super::command::Kv;
-use kv_node::replication::load;
 use kv_fixture::{Cluster, wait_until};
+use kv_node::replication::load;
 use std::io::{BufRead, BufReader};
 
 /// Disables authentication as root, and deletes these users.

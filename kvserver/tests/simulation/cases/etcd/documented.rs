@@ -2,8 +2,8 @@
 //! leader, health, alarms, and JSON.
 
 use crate::cases::Servers;
-use kv_node::etcd::messages::*;
 use kv_fixture::etcd::Client;
+use kv_node::etcd::messages::*;
 use scenario::Scenario;
 use serde_json::{Value, json as value};
 use std::time::Duration;

@@ -3,8 +3,8 @@
 use crate::cases::Servers;
 use flate2::Compression;
 use flate2::read::GzEncoder;
-use kv_node::etcd::messages::*;
 use kv_fixture::etcd::encode_frame;
+use kv_node::etcd::messages::*;
 use prost::Message;
 use scenario::Scenario;
 use std::io::Read;

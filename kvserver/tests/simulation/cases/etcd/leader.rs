@@ -4,9 +4,9 @@
 use crate::cases::Servers;
 use crate::world::HUNG;
 use kv_cluster::protocol::NodeError;
+use kv_fixture::etcd::{CallError, Stream};
 use kv_node::etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
 use kv_store::Keys;
-use kv_fixture::etcd::{CallError, Stream};
 use labrpc::context;
 use scenario::Scenario;
 use serde_json::json;

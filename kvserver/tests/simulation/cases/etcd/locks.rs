@@ -1,8 +1,8 @@
 //! The queues of locks and elections.
 
 use crate::cases::Servers;
-use kv_node::etcd::messages::*;
 use kv_fixture::etcd::{Client, Stream};
+use kv_node::etcd::messages::*;
 use labrpc::Sink;
 use labrpc::schema::{Event, Record};
 use scenario::Scenario;

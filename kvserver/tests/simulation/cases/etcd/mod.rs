@@ -12,10 +12,10 @@ mod operations;
 mod shutdown;
 mod watches;
 
+use kv_fixture::etcd::Client;
 use kv_node::etcd::messages::{
     LeaseGrantRequest, LeaseGrantResponse, SnapshotRequest, SnapshotResponse,
 };
-use kv_fixture::etcd::Client;
 use scenario::Scenario;
 
 async fn grant_lease(client: &Client, id: i64) {

@@ -2,10 +2,10 @@
 //! compares the same with etcd.
 
 use crate::cases::{Servers, wait_until};
+use kv_fixture::etcd::CallError;
 use kv_node::etcd::EtcdSnapshot;
 use kv_node::etcd::messages::*;
 use kv_store::Keys;
-use kv_fixture::etcd::CallError;
 use scenario::Scenario;
 use serde_json::{Value, json as value};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Watches.
 
 use crate::cases::Servers;
-use kv_node::etcd::messages::*;
 use kv_fixture::etcd::{Client, Stream};
+use kv_node::etcd::messages::*;
 use scenario::Scenario;
 use serde_json::json;
 use std::collections::BTreeMap;

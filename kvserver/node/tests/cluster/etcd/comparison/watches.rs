@@ -2,8 +2,8 @@
 
 use super::{ServerPair, has_inverted_range, random};
 use fastrand::Rng;
-use kv_node::etcd::messages::*;
 use kv_fixture::etcd::Stream;
+use kv_node::etcd::messages::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
