@@ -12,6 +12,7 @@ use crate::student_files::{self, StudentFiles, project_of_file};
 use anyhow::{Context, anyhow};
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use std::collections::BTreeSet;
+use std::fmt::Write;
 use xxhash_rust::xxh3::Xxh3;
 
 /// The files outside the crates that affect every build.
@@ -167,7 +168,7 @@ fn write_tokens(stream: TokenStream, out: &mut String) {
                 write_tokens(group.stream(), out);
                 out.push_str(close);
             }
-            other => out.push_str(&other.to_string()),
+            other => _ = write!(out, "{other}"),
         }
         out.push('\n');
     }

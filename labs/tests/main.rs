@@ -8,6 +8,7 @@ mod explore;
 mod fingerprint;
 mod forbidden;
 mod hint;
+mod new;
 mod points;
 mod progress;
 mod search;

@@ -11,6 +11,7 @@
 use std::ops::Range;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
+use tracecheck::text::lines_containing;
 
 /// The start of a marker line, after the indentation.
 const MARKER: &str = "// region";
@@ -80,9 +81,8 @@ fn scan(
     text: &str,
     on_invalid: fn(MarkerError) -> Result<(), MarkerError>,
 ) -> Result<Vec<Region>, MarkerError> {
-    let lines: Vec<&str> = text.lines().collect();
     let mut markers = Vec::new();
-    for (number, line) in (1..).zip(&lines) {
+    for (number, line) in lines_containing(text, &[MARKER]) {
         // `// regional` is an ordinary comment.
         if let Some(rest) = line.trim().strip_prefix(MARKER)
             && (rest.is_empty() || rest.starts_with([' ', ':']))
@@ -96,6 +96,7 @@ fn scan(
 
     // Match each marker with the function below it.
     let functions = functions(text)?;
+    let lines: Vec<&str> = text.lines().collect();
     let mut regions: Vec<Region> = Vec::new();
     for (line, marker) in markers {
         let report = |message: &str| on_invalid(MarkerError { line, message: message.to_owned() });
@@ -231,7 +232,7 @@ pub fn split_solutions(text: &str, lab: &str) -> Result<(String, String), Marker
 
 /// Returns the line of each block's marker, and the part that it names.
 pub fn solution_markers(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    (1..).zip(text.lines()).filter_map(|(number, line)| {
+    lines_containing(text, &[SOLUTION_MARKER]).into_iter().filter_map(|(number, line)| {
         let rest = line.trim_start().strip_prefix(SOLUTION_MARKER)?;
         let (lab, _) = parse_lab_and_description(rest)?;
         Some((number, lab))

@@ -175,9 +175,11 @@ pub(crate) fn referenced_files(path: &str, bytes: &[u8]) -> Vec<String> {
     let mut module_folders = vec![folder.to_owned(), stem.to_owned()];
     let mut paths = Vec::new();
     let text = String::from_utf8_lossy(bytes);
-    let mut lines =
-        text.lines().map(str::trim_ascii_start).filter(|line| !line.starts_with("//")).peekable();
-    while let Some(line) = lines.next() {
+    for (number, line) in tracecheck::text::lines_containing(&text, &["mod", "path", "include"]) {
+        let line = line.trim_ascii_start();
+        if line.starts_with("//") {
+            continue;
+        }
         match declared_module(line) {
             // The modules inside an inline module are in its folder. Only one level is followed.
             Some(Module::Inline(name)) => {
@@ -196,10 +198,9 @@ pub(crate) fn referenced_files(path: &str, bytes: &[u8]) -> Vec<String> {
         if has_path || (line.contains('!') && line.contains("include")) {
             // Add the next line if rustfmt has moved a long argument there.
             let mut code = line.to_owned();
-            if line.ends_with('(')
-                && let Some(next_line) = lines.peek()
-            {
-                code.push_str(next_line);
+            if line.ends_with('(') {
+                let mut later_lines = text.lines().skip(number).map(str::trim_ascii_start);
+                code.extend(later_lines.find(|line| !line.starts_with("//")));
             }
             paths.extend(quoted_paths(&code).into_iter().filter_map(|path| join(folder, path)));
         }

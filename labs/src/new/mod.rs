@@ -56,7 +56,7 @@ pub fn files(name: &str) -> Files {
 }
 
 /// Returns why a name cannot be used in the workspace that has this lock file.
-fn check_name(name: &str, lock: &str) -> Option<&'static str> {
+pub fn check_name(name: &str, lock: &str) -> Option<&'static str> {
     let identifier = name.replace('-', "_");
     let first_word = identifier.split('_').next().unwrap_or_default();
     let before_digits = first_word.split(|character: char| character.is_ascii_digit()).next();
@@ -77,23 +77,4 @@ fn check_name(name: &str, lock: &str) -> Option<&'static str> {
 fn is_lowercase_word(word: &str) -> bool {
     word.starts_with(|character: char| character.is_ascii_lowercase())
         && word.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::check_name;
-
-    #[test]
-    fn name_must_be_valid_as_crate_and_test_filter() {
-        let lock = "name = \"tokio\"\nname = \"raft-wal\"\n";
-        for name in ["gossip", "two-phase", "paxos2", "label", "wal"] {
-            assert_eq!(check_name(name, lock), None, "{name}");
-        }
-        for name in [
-            "", "Gossip", "2pc", "a--b", "../up", "a b", "lab7", "store-x", "match", "tokio",
-            "raft_wal",
-        ] {
-            assert!(check_name(name, lock).is_some(), "{name}");
-        }
-    }
 }

@@ -44,7 +44,7 @@ pub(crate) fn trim(files: &mut Files, kit: &Files) -> anyhow::Result<()> {
     remove_profiles(&mut manifest, &removed_names);
     remove_profiles(&mut manifest, &unused_crates(kit, dependencies)?);
     files.insert(MANIFEST.to_owned(), manifest.to_string().into_bytes());
-    remove_aliases(files, &removed_names)
+    trim_config(files, &removed_names)
 }
 
 /// Removes the members that are not among `packages`, and returns their directories.
@@ -222,8 +222,8 @@ fn dependencies_of(manifest: &DocumentMut) -> BTreeSet<String> {
     names
 }
 
-/// Removes the aliases that run one of these packages.
-fn remove_aliases(files: &mut Files, names: &BTreeSet<String>) -> anyhow::Result<()> {
+/// Removes the aliases that run one of these packages, and the setting for the kit's own tests.
+fn trim_config(files: &mut Files, names: &BTreeSet<String>) -> anyhow::Result<()> {
     if !files.contains_key(CONFIG) {
         return Ok(());
     }
@@ -232,6 +232,12 @@ fn remove_aliases(files: &mut Files, names: &BTreeSet<String>) -> anyhow::Result
         let runs_removed_crate =
             |alias: &str| alias.split_whitespace().any(|word| names.contains(word));
         aliases.retain(|_, alias| !alias.as_str().is_some_and(runs_removed_crate));
+    }
+    if let Some(variables) = config.get_mut("env").and_then(Item::as_table_mut) {
+        variables.remove("RUST_TEST_THREADS");
+        if variables.is_empty() {
+            config.remove("env");
+        }
     }
     files.insert(CONFIG.to_owned(), config.to_string().into_bytes());
     Ok(())

@@ -40,6 +40,16 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
     })
 }
 
+/// Returns the lines that contain one of these words, each with its number, counted from 1.
+///
+/// Tools use it to search all sources. This crate is optimised, unlike theirs.
+#[doc(hidden)]
+#[inline(never)]
+pub fn lines_containing<'a>(text: &'a str, words: &[&str]) -> Vec<(usize, &'a str)> {
+    let lines = (1..).zip(text.lines());
+    lines.filter(|(_, line)| words.iter().any(|word| line.contains(word))).collect()
+}
+
 /// The error message for an undecodable line, worded to follow a prefix such as `line 7 `.
 #[doc(hidden)]
 pub const NOT_TEXT: &str = "is not valid UTF-8 or UTF-16. Check that this is the right file and \

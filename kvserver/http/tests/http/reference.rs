@@ -12,7 +12,7 @@ const HTTP_PAGE_INTRO: &str = "\
 
 <!-- Generated from kvserver/http/src/openapi.json: RAFTLAB_UPDATE_GOLDEN=1 cargo test -p kv-http reference -->
 
-The manual has [examples and the meaning of errors](index.md#http-api). `GET /openapi.json` also describes every request and response body.
+The manual has [examples and the meaning of errors](use.md#http-api). `GET /openapi.json` also describes every request and response body.
 ";
 
 const METRICS_PAGE_INTRO: &str = "\

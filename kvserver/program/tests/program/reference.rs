@@ -7,7 +7,7 @@ const INTRODUCTION: &str = "\
 
 <!-- Generated from kvserver/program/src/settings/table.rs: RAFTLAB_UPDATE_GOLDEN=1 cargo test -p raftlab-kvserver reference -->
 
-Each setting has one name. `raft.heartbeat` is `raft: {heartbeat: 50ms}` in the [configuration file](index.md#configuration),
+Each setting has one name. `raft.heartbeat` is `raft: {heartbeat: 50ms}` in the [configuration file](install.md#configuration),
 `KVSERVER_RAFT_HEARTBEAT` in the environment, and `--raft-heartbeat` on the command line. Durations and sizes have a unit, such as `300ms`
 or `64MiB`, and addresses have a port.
 
