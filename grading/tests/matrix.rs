@@ -89,7 +89,7 @@ fn a_wide_matrix_is_split_between_parts() {
 #[test]
 fn findings_determine_the_verdict() {
     let verdict_of = |expect: &[&str], findings| {
-        let line = mutator::result_line(&mutant("01-x", expect), &listed_tests(), trial(findings));
+        let line = mutants::result_line(&mutant("01-x", expect), &listed_tests(), trial(findings));
         (line.verdict, line.seeds, line.as_expected, line.is_ok())
     };
     use MutantVerdict::{Killed, NotJudged, Survived};
@@ -153,7 +153,7 @@ fn costs_are_counted_as_the_grader_does() {
             cause.loses_data = loses_data;
         }
         let line =
-            mutator::result_line(&mutant("01-x", &["E3"]), &listed_tests(), trial(vec![finding]));
+            mutants::result_line(&mutant("01-x", &["E3"]), &listed_tests(), trial(vec![finding]));
         Vec::from_iter(line.costs.into_values())
     };
     assert_eq!(costs("lab2b_05_figure8", false), [5.0]);
@@ -165,7 +165,7 @@ fn costs_are_counted_as_the_grader_does() {
 fn a_compile_error_is_not_a_kill() {
     let broken_trial =
         TrialResult { compiler_output: Some("error: no such field".to_owned()), ..trial(vec![]) };
-    let line = mutator::result_line(&mutant("01-x", &["E3"]), &listed_tests(), broken_trial);
+    let line = mutants::result_line(&mutant("01-x", &["E3"]), &listed_tests(), broken_trial);
     assert!(line.verdict == MutantVerdict::NotBuilt && !line.is_ok());
     let text = matrix::render_text(&[header()], &[mutant("01-x", &["E3"])], &[line]);
     assert!(

@@ -301,7 +301,7 @@ fn every_unit_test_runs() {
         }
         let folder = path.replace("Cargo.toml", "src/");
         for (name, source) in sources.iter().filter(|(name, _)| name.starts_with(&folder)) {
-            if source.lines().any(|line| line.trim() == "#[cfg(test)]") {
+            if source.lines().any(|line| matches!(line.trim(), "#[cfg(test)]" | "#[test]")) {
                 problems.push(format!("{name} has unit tests, but {path} sets `test = false`"));
             }
         }

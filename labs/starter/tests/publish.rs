@@ -57,7 +57,7 @@ fn a_starter_is_one_commit_that_can_be_upgraded() {
 }
 
 fn a_starter_whose_deadlines_have_all_passed_gets_a_warning() {
-    let tests_path = starter::course::TESTS_PATH;
+    let tests_path = ::starter::course::TESTS_PATH;
     let tests = std::fs::read_to_string(testkit::workspace_root().join(tests_path));
     let tests = tests.expect("the list exists");
     let past = "deadline = 1999-10-01T23:59:00Z";
