@@ -231,7 +231,7 @@ fn soak_results_are_added() {
         .unwrap_or_else(|error| panic!("{error}"));
     let text = render(&results);
     for part in [
-        "| Runs of the reference that pass | 8 of 9,",
+        "| Runs of the reference that pass | 8 of 9",
         "**The reference fails:** `cargo labs replay lab2a_01_first_leader 7`",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
