@@ -292,6 +292,8 @@ fn cargo_test_covers_all_packages_except_the_operator() {
 /// Most libraries have `test = false` to save build time, which would silently skip their tests.
 #[test]
 fn every_unit_test_runs() {
+    let attributes = ["#[test]", "#[tokio::test", "#[cfg(test)]", "#[cfg(all(test"];
+    let is_test_attribute = |line: &str| attributes.iter().any(|it| line.trim().starts_with(it));
     let sources = read_files(".rs");
     let mut problems = Vec::new();
     for (path, text) in read_files("/Cargo.toml") {
@@ -301,7 +303,7 @@ fn every_unit_test_runs() {
         }
         let folder = path.replace("Cargo.toml", "src/");
         for (name, source) in sources.iter().filter(|(name, _)| name.starts_with(&folder)) {
-            if source.lines().any(|line| matches!(line.trim(), "#[cfg(test)]" | "#[test]")) {
+            if source.lines().any(is_test_attribute) {
                 problems.push(format!("{name} has unit tests, but {path} sets `test = false`"));
             }
         }
