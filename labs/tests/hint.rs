@@ -85,7 +85,8 @@ fn hints_are_complete_and_up_to_date() {
         .collect();
     assert_eq!(
         rules,
-        tracecheck::rules().iter().map(|rule| rule.id.to_owned()).collect::<Vec<_>>()
+        tracecheck::rules().iter().map(|rule| rule.id.to_owned()).collect::<Vec<_>>(),
+        "labs/hints/rules.toml needs one hint for each rule, in the order of the catalogue"
     );
 }
 

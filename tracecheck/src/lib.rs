@@ -50,6 +50,8 @@ use tracecheck_report::{
 
 pub use judge_text::judge_text;
 pub use stopwatch::Stopwatch;
+#[doc(hidden)]
+pub use tracecheck_judge::UNGRADED_RULES;
 pub use tracecheck_judge::wording::escape_control;
 #[doc(hidden)]
 pub use tracecheck_judge::wording::{join_and, join_or};

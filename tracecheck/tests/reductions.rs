@@ -219,7 +219,10 @@ fn a_faulty_run_passes_only_if_its_rule_is_named() {
                 if !FORMAT_RULES.contains(&violation.rule.id)
                     && named.iter().all(|it| it.rule != violation.rule)
                 {
-                    problems.add(violation.rule.id, &reduced.name, &run, &violation.sentence);
+                    let advice =
+                        "The trace now passes, so add what it lacks to the rule's `needs`.";
+                    let sentence = format!("{} {advice}", violation.sentence);
+                    problems.add(violation.rule.id, &reduced.name, &run, &sentence);
                 }
             }
         }

@@ -52,7 +52,9 @@ fn assert_no_problems(problems: &[String]) {
 #[test]
 fn command_blocks_are_run_or_marked_and_diffs_apply() {
     let mut files = files();
-    book::check_steps(&files).unwrap_or_else(|error| panic!("{error:#}"));
+    if let Err(error) = book::check_steps(&files) {
+        panic!("{error:#}\nIf you changed lines that the page quotes, update them there.");
+    }
     files.retain(|path, _| path.ends_with(".md"));
     for block in [
         "```\nkv status\n```",

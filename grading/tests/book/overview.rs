@@ -17,7 +17,7 @@ fn the_readme_quotes_real_output() {
     let last_line = labs::table::verdict(tests, 0);
     assert!(
         readme.contains(&format!("`{last_line}`")),
-        "`cargo labs run lab2a` ends with: {last_line}"
+        "README.md is out of date: `cargo labs run lab2a` ends with `{last_line}`"
     );
 
     // The tests of `cargo labs demo` compare this file with the command's output.

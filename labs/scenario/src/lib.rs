@@ -71,6 +71,8 @@ pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
 pub use shrink::ddmin;
 pub use text::{list, shell_word};
 pub use tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
+#[doc(hidden)]
+pub use tracecheck::UNGRADED_RULES;
 
 /// The `main` of a test target with `harness = false`.
 ///

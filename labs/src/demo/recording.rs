@@ -8,7 +8,7 @@ use anyhow::bail;
 use std::collections::VecDeque;
 use tracecheck::read::Reader;
 use tracecheck::schema::{Event, Header, Record};
-use tracecheck::{End, Judge, Verdicts, Violation};
+use tracecheck::{End, Judge, UNGRADED_RULES, Verdicts, Violation};
 
 /// The virtual time between two lines of a script.
 const LINE_INTERVAL_NS: u64 = 1_000_000;
@@ -58,7 +58,10 @@ impl Recording {
         let mut lines = group_by_line(records, story)?;
 
         // A demo applies the same rules as the tests.
-        let mut judge = Judge::new(&header).without("E12");
+        let mut judge = Judge::new(&header);
+        for id in UNGRADED_RULES {
+            judge = judge.without(id);
+        }
         for id in ignored_rule.unwrap_or_default().split_whitespace() {
             judge = judge.without(id);
         }

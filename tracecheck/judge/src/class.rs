@@ -1,4 +1,5 @@
-//! Which checks Raft's safety rests on, and which only compare a design with the paper.
+//! Which checks Raft's safety rests on, which only compare a design with the paper, and which are
+//! not graded.
 
 /// What a rule's violations mean. A rule that is not listed here is about safety.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +21,10 @@ const CONVENTIONS: &[&str] = &[
 /// The rules that mark some of their failures with `Failure::convention_if`.
 const MIXED: &[&str] =
     &["E1", "E4", "E6", "E8", "E9", "D1", "L2", "L8", "L9", "L10", "M3", "DS5", "DS8"];
+
+/// The rules that the labs' tests do not apply. The tests were released without them, and code that
+/// passed must keep its grade.
+pub const UNGRADED_RULES: &[&str] = &["E12"];
 
 impl RuleClass {
     pub(crate) fn of(id: &str) -> RuleClass {

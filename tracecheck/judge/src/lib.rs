@@ -34,6 +34,8 @@ pub mod wording;
 
 pub use class::RuleClass;
 #[doc(hidden)]
+pub use class::UNGRADED_RULES;
+#[doc(hidden)]
 pub use context::{EntryLookup, Log, Slot};
 pub use context::{is_from_real_cluster, op_of, shards};
 #[doc(hidden)]

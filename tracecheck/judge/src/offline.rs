@@ -4,6 +4,7 @@
 //! `Judge`. A *recorder* is the code that wrote the trace. One other than the kit's may omit some
 //! kinds of events; its *coverage* is the kinds that it does record.
 
+use crate::class::UNGRADED_RULES;
 use crate::coverage::Coverage;
 use crate::findings::{Finding, earliest_first};
 use crate::judge::Judge;
@@ -182,7 +183,7 @@ impl Offline {
 
         // A rule violation is more informative than the scenario's failure message, if it can be
         // what ended the test.
-        let ends_tests = |id: &str| !is_design_rule(id) && id != "E12";
+        let ends_tests = |id: &str| !is_design_rule(id) && !UNGRADED_RULES.contains(&id);
         let is_explained = verdicts.failed().any(|violation| ends_tests(violation.rule.id));
         if !is_explained && let Some(violation) = self.run_failure {
             verdicts.verdicts.insert(0, (&SCENARIO, Verdict::Fail(violation)));

@@ -37,6 +37,8 @@ pub use faults::describe_faults;
 pub use overwrites::{Overwrite, Overwrites};
 pub use phrase::{is_rule_declaration, phrase};
 pub use subjects::{Subjects, term_of};
+#[doc(hidden)]
+pub use tracecheck_judge::UNGRADED_RULES;
 pub use tracecheck_judge::wording::escape_control;
 #[doc(hidden)]
 pub use tracecheck_judge::wording::{join_and, join_or};

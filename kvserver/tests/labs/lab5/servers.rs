@@ -7,6 +7,7 @@
 
 use labrpc::process::{Process, SERVER_STARTED, free_addresses, http};
 use raftlab_cargo::workspace_root;
+use scenario::UNGRADED_RULES;
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -257,10 +258,7 @@ impl Cluster {
             Some(1) => {
                 let json = check.arg("--format=json").output();
                 let json = json.map_err(error_context("start the judge"))?;
-                result_without_e12(
-                    &json.stdout,
-                    String::from_utf8_lossy(&output.stdout).into_owned(),
-                )
+                graded_result(&json.stdout, String::from_utf8_lossy(&output.stdout).into_owned())
             }
             _ => Err(TestError::NotJudged(
                 String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
@@ -269,10 +267,12 @@ impl Cluster {
     }
 }
 
-/// Returns the result of a failed check without E12, which the labs' tests do not apply.
-fn result_without_e12(json: &[u8], report: String) -> TestResult {
+/// Returns the result of a failed check without the rules that the labs' tests do not apply.
+fn graded_result(json: &[u8], report: String) -> TestResult {
     let check: serde_json::Value = serde_json::from_slice(json).unwrap_or_default();
-    if check["violated"] != serde_json::json!(["E12"]) {
+    let violated = check["violated"].as_array().map_or(&[][..], Vec::as_slice);
+    let is_graded = |id: &serde_json::Value| UNGRADED_RULES.iter().all(|ungraded| id != ungraded);
+    if violated.is_empty() || violated.iter().any(is_graded) {
         return Err(TestError::Failed(report));
     }
     let mut rules = check["rules"].as_array().into_iter().flatten();

@@ -10,7 +10,7 @@ use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
-use tracecheck::{End, Judge, Violation};
+use tracecheck::{End, Judge, UNGRADED_RULES, Violation};
 use tracecheck_schema::{Event, Header, Record};
 
 /// The result of a scenario's own code. An unmet expectation ends the run.
@@ -126,9 +126,8 @@ fn judged_boxed(
 }
 
 fn new_judge(header: &Header, without: &[&'static str]) -> Judge {
-    // The tests were released without E12, and code that passed them must keep its grade.
-    let mut judge = Judge::new(header).without("E12");
-    for id in without {
+    let mut judge = Judge::new(header);
+    for id in UNGRADED_RULES.iter().chain(without) {
         judge = judge.without(id);
     }
     match REQUIRED_RULES.get() {

@@ -27,7 +27,7 @@ mod system;
 
 use crate::rule::RuleInfo;
 
-static CATALOGUE: [RuleInfo; 60] = [
+static CATALOGUE: &[RuleInfo] = &[
     integrity::T1,
     integrity::T2,
     integrity::T3,
@@ -92,7 +92,7 @@ static CATALOGUE: [RuleInfo; 60] = [
 
 /// Returns every rule, in the order they are judged and displayed.
 pub fn rules() -> &'static [RuleInfo] {
-    &CATALOGUE
+    CATALOGUE
 }
 
 /// Returns the rule with this ID.
