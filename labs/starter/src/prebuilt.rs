@@ -102,6 +102,7 @@ pub fn split(mut sources: Files) -> anyhow::Result<Prebuilt> {
     let mut list = StudentFiles::parse(&text(&sources, student_files::PATH)?)?;
     list.later.retain(Part::is_python);
     write_list(&mut files, &list)?;
+    edit_file(&mut files, student_files::PATH, |list| Some(student_files::hide_settings(list)))?;
     selection::remove_dead_links(&mut files, &sources);
 
     let version = wheel::add_package(&mut sources)?;

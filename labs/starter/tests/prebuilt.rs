@@ -46,6 +46,23 @@ fn its_pages_name_only_its_own_commands_and_files() {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
+/// The `upgrade` commands of released kits refuse settings that they do not know.
+#[test]
+fn every_kind_of_starter_hides_its_settings() -> anyhow::Result<()> {
+    let of_style = |style| generate(course_root(), &Handout { style, ..Handout::default() });
+    for files in [&STARTER.files, &of_style(Style::Python)?, &of_style(Style::Open)?] {
+        let list = text(files, labs::student_files::PATH);
+        let document: toml_edit::DocumentMut = list.parse()?;
+        for table in document["part"].as_array_of_tables().expect("it has parts") {
+            assert_eq!(Vec::from_iter(table.iter().map(|(key, _)| key)), ["lab", "files"]);
+        }
+        let list = StudentFiles::parse(&list)?;
+        let builds_on = list.part("lab2b").and_then(|part| part.builds_on.clone());
+        assert_eq!(builds_on.expect("it is declared"), ["lab2a"]);
+    }
+    Ok(())
+}
+
 #[test]
 fn its_readme_says_how_to_install_the_wheel() {
     let readme = text(&STARTER.files, "README.md");
