@@ -247,7 +247,11 @@ fn every_example_violates_its_rule_and_no_other() {
 fn every_rule_has_an_explanation() {
     for info in rules() {
         let lines = info.explanation.lines().count();
-        assert!((3..=8).contains(&lines), "{}: {lines} lines", info.id);
+        assert!(
+            (3..=8).contains(&lines),
+            "{}: the explanation has {lines} lines, but needs 3 to 8",
+            info.id
+        );
         assert!(
             info.explanation.lines().all(|line| line.chars().count() <= 115),
             "{}: a line is too long",

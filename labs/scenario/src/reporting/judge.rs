@@ -10,7 +10,7 @@ use crate::scenario::{Ending, Expectation, Run, Scenario};
 use crate::text::{Row, seconds, section, with_citation};
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
-use tracecheck::{RuleInfo, Verdict, Violation, Witness, escape_control};
+use tracecheck::{RuleInfo, UNGRADED_RULES, Verdict, Violation, Witness, escape_control};
 use tracecheck_schema::{Action, KitEvent, Node};
 
 /// Why a run failed.
@@ -318,6 +318,10 @@ fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     if let Some(id) = scenario.rules.iter().find(|id| !is_exercised(run, id)) {
         let message = match run.verdicts.get(id) {
             Some(_) => describe_unexercised(id, run),
+            None if UNGRADED_RULES.contains(id) => format!(
+                "This scenario must exercise {id}, which graded tests ignore. This is a bug in the \
+                 kit: remove {id} from the scenario's `rules`."
+            ),
             None => format!(
                 "This scenario must exercise {id}, but there is no such rule. This is a bug in the \
                  kit."

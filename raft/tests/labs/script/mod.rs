@@ -67,7 +67,7 @@
 //!
 //! propose s1 x                            the service proposes the command x
 //! snapshot s1 3 abc                       the service provides a snapshot of its state at index 3
-//! elect s1 with s2 s3                     s1 becomes the leader with these votes; takes all necessary steps and syncs
+//! elect s1 with s2 s3                     s1 wins with these real servers' votes; takes all necessary steps and syncs
 //! change s1 voters=s1,s2,s3 learners=s4   request this configuration from the leader s1
 //! transfer s1 s2                          request a leadership transfer from the leader s1 to s2
 //!
