@@ -73,11 +73,13 @@ fn hints_are_complete_and_up_to_date() {
             );
             assert_eq!(hinted_names.len(), hints.len(), "{file} has duplicate hints");
         };
+
         assert_complete("functions", &chapter.functions, functions.collect());
         let prefix = format!("{}_", part.lab);
         let tests = scenarios.iter().filter(|name| name.starts_with(&prefix));
         assert_complete("tests", &chapter.tests, tests.cloned().collect());
     }
+
     let rules: Vec<String> = hint_files::read_rule_hints(&root)
         .expect("hints")
         .into_iter()
