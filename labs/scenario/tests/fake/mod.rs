@@ -70,7 +70,7 @@ fn judged_run(name: &str, seed: u64, trace: Trace, ending: Ending) -> Run {
     Run::from_records(Header { scripted, ..trace::header(name, seed) }, trace.records, ending)
 }
 
-fn first_leader(seed: u64) -> Run {
+pub(crate) fn first_leader(seed: u64) -> Run {
     judged_run("first_leader", seed, Trace::elected(seed), Ending::Completed)
 }
 

@@ -28,6 +28,7 @@ tests! {
     invalid_actions_are_not_reported_as_panics,
     an_unanswered_request_explains_a_failure_but_causes_none,
     rules_that_are_not_exercised_fail,
+    rules_that_cannot_be_exercised_are_kit_bugs,
     every_report_fits_a_screen,
     every_rule_has_a_complete_report,
 }
@@ -289,6 +290,14 @@ fn rules_that_are_not_exercised_fail() {
         &joined,
         "This scenario must exercise E10, but nothing in the run triggered it.",
     );
+}
+
+fn rules_that_cannot_be_exercised_are_kit_bugs() {
+    let ungraded = join_lines(&suite_report("lab2a_05_ungraded_rule", 0));
+    assert_contains(&ungraded, "E12, which graded tests ignore. This is a bug in the kit");
+
+    let unknown = join_lines(&suite_report("lab2a_06_unknown_rule", 0));
+    assert_contains(&unknown, "E99, but there is no such rule. This is a bug in the kit");
 }
 
 fn every_report_fits_a_screen() {

@@ -2,12 +2,12 @@
 
 use super::acknowledgements;
 use crate::fake::trace::{Trace, follower, header, leader};
-use crate::fake::{S1, S2, S3};
+use crate::fake::{S1, S2, S3, first_leader};
 use labrpc_sim::{Link, Options, Stream};
 use scenario::{Abort, Ending, Run, Scenario, Setting, unmet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tracecheck::Witness;
+use tracecheck::{End, Judge, Witness};
 use tracecheck_schema::{
     Event, KvCall, KvKind, Node, Op, Record, Role, Server, Stamp, State, Timer,
 };
@@ -24,7 +24,19 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab1a_01_wrong_value", super::clients::wrong_value),
         scenario("lab1a_02_stuck", super::clients::stuck),
         scenario(acknowledgements::NAME, acknowledgements::run),
+        Scenario { rules: &["E12"], ..scenario("lab2a_05_ungraded_rule", judged_without_e12) },
+        Scenario { rules: &["E99"], ..scenario("lab2a_06_unknown_rule", first_leader) },
     ]
+}
+
+/// An election with the verdicts of a graded run, which has none for E12.
+fn judged_without_e12(seed: u64) -> Run {
+    let run = first_leader(seed);
+    let mut judge = Judge::new(&run.header).without("E12");
+    for record in &run.records {
+        assert!(judge.observe(record).is_none(), "the election breaks no rule");
+    }
+    Run { verdicts: judge.finish(End::Complete), ..run }
 }
 
 #[derive(Debug)]
