@@ -545,6 +545,12 @@ impl Context {
         Some(&self.server(server)?.step.before.as_ref()?.state)
     }
 
+    /// Whether a server was the leader of this term when its current step began.
+    pub(crate) fn led_before_step(&self, server: Server, term: Term) -> bool {
+        let before = self.state_before_step(server);
+        before.is_some_and(|state| state.role == Role::Leader && state.term == term)
+    }
+
     /// Whether a message may have arrived at a server after this record of it.
     pub(crate) fn has_arrival_since(&self, at: Stamp) -> bool {
         let view = at.node.server().and_then(|server| self.servers.get(server));

@@ -2,7 +2,7 @@
 
 use super::Cases;
 use crate::script::{Entry, Script, s};
-use tracecheck::schema::{Action, Event, Kind, State};
+use tracecheck::schema::{Action, Event, Kind, Role, State};
 
 pub(super) fn cases() -> Vec<Cases> {
     vec![
@@ -41,6 +41,12 @@ fn joint() -> Script {
         },
     );
     script.commit(1, 1, &[SECOND]).clone()
+}
+
+/// s1 begins a step in which it stops being the leader, without leaving its term.
+fn resign(script: &mut Script) {
+    script.set(1, |state| (state.role, state.leader_id) = (Role::Follower, None));
+    script.record(1, Event::CoordStepDown { server_id: s(1), term: 1 });
 }
 
 /// Returns an entry's index and term, which is how scripts refer to the previous entry.
@@ -88,6 +94,8 @@ fn safe_transitions() -> Cases {
         .fail("a joint configuration followed by a third set of voters",
             joint().configure(1, THIRD, &[1, 2], &[], &[]).end(),
             "s1 replaced the voters s1 with s1 and s2 in a single step.", &["s1#22 entry 3: the voters are s1 and s2"])
+        .fail("in the step in which the leader resigns", leader().then(resign).configure(1, SECOND, &[2], &[], &[]).end(),
+            "s1 replaced the voters s1, s2 and s3 with s2 in a single step.", &["s1#16 entry 2: the voters are s2"])
         .pass("from three voters to one with a joint configuration",
             joint().configure(1, THIRD, &[1], &[], &[]).end(), 2)
         .pass("a change is rolled back", joint().configure(1, THIRD, &[1, 2, 3], &[], &[]).end(), 2)
@@ -117,6 +125,10 @@ fn one_change_at_a_time() -> Cases {
         .fail("the previous change is overwritten", with_duplicate_change(),
             "s1 changed the configuration before the previous change, entry 2, was committed.",
             &["s1#18 entry 2 changes the configuration; the commit index is 1"])
+        .fail("in the step in which the leader resigns",
+            with_pending_change().then(resign).configure(1, THIRD, &[2], &[], &[]).end(),
+            "s1 changed the configuration before the previous change, entry 2, was committed.",
+            &["s1#19 entry 3 changes the configuration; the commit index is 1"])
         .pass("one change after the other", joint().configure(1, THIRD, &[1], &[], &[]).end(), 2)
         .unknown("a record of the leader is missing", lost, "a configuration")
 }

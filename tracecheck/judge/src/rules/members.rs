@@ -67,7 +67,11 @@ fn appended_configuration<'a>(
     };
 
     // Followers merely copy these entries, and a server that is starting up merely reads them.
-    let state = record.state.filter(|state| state.role == Role::Leader)?;
+    // A record has the state after its step, in which the leader may also have resigned.
+    let state = record.state?;
+    if state.role != Role::Leader && !cx.led_before_step(leader, entry_term) {
+        return None;
+    }
 
     // A leader may rewrite entries that are already in its log, and each rewrite is recorded again.
     let log = cx.log(leader)?;

@@ -246,9 +246,7 @@ struct ReportsFailures;
 /// Whether the server led this term until its current step. Outside the labs, a leader may give up
 /// on its followers and on its leadership at once.
 fn resigns(cx: &Context, server: Server, term: Term) -> bool {
-    let before = cx.state_before_step(server);
-    !cx.properties().follows_handouts
-        && before.is_some_and(|state| state.role == Role::Leader && state.term == term)
+    !cx.properties().follows_handouts && cx.led_before_step(server, term)
 }
 
 impl Rule for ReportsFailures {

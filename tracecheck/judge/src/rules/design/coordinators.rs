@@ -195,7 +195,7 @@ impl Leadership {
 /// before the current step.
 fn leads_in_step(cx: &Context, server: Server, term: Term, record: &Record) -> bool {
     let leads = |state: &State| state.role == Role::Leader && state.term == term;
-    record.state.as_ref().is_none_or(leads) || cx.state_before_step(server).is_some_and(leads)
+    record.state.as_ref().is_none_or(leads) || cx.led_before_step(server, term)
 }
 
 impl Rule for ActsAsElected {
