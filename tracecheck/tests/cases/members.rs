@@ -49,6 +49,12 @@ fn resign(script: &mut Script) {
     script.record(1, Event::CoordStepDown { server_id: s(1), term: 1 });
 }
 
+/// s1 begins a step in which it learns of term 2.
+fn depose(script: &mut Script) {
+    script.set(1, |state| (state.term, state.voted_for) = (2, None));
+    resign(script);
+}
+
 /// Returns an entry's index and term, which is how scripts refer to the previous entry.
 trait IndexAndTerm {
     fn index_and_term(self) -> (u64, u64);
@@ -130,6 +136,11 @@ fn one_change_at_a_time() -> Cases {
             "s1 changed the configuration before the previous change, entry 2, was committed.",
             &["s1#19 entry 3 changes the configuration; the commit index is 1"])
         .pass("one change after the other", joint().configure(1, THIRD, &[1], &[], &[]).end(), 2)
+        .pass("the leader resigns with the last change", joint().then(resign).configure(1, THIRD, &[1], &[], &[]).end(), 2)
+        .vacuous("a deposed leader writes a change that it accepted earlier",
+            leader().then(depose).configure(1, SECOND, &[1, 2], &[], &[]).end())
+        .vacuous("a deposed leader copies two changes",
+            leader().then(depose).configure(1, (2, 2, 0), &[1, 2], &[], &[]).configure(1, (3, 2, 0), &[2], &[], &[]).end())
         .unknown("a record of the leader is missing", lost, "a configuration")
 }
 
@@ -283,6 +294,10 @@ fn learners_catch_up() -> Cases {
             "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even \
              though entry 1 had been committed before it became a learner.",
             &["s1#22 entry 3: s4 becomes a voter"])
+        .fail("in the step in which the leader resigns", promote(with_learner().then(resign).clone()),
+            "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even \
+             though entry 1 had been committed before it became a learner.",
+            &["s1#23 entry 3: s4 becomes a voter"])
         .fail("a learner for the second time, without the entries in between", promote_twice(false),
             "s1 promoted s4 to voter when s4 was known to have entries up to 2, even though entry \
              4 had been committed before it became a learner.",

@@ -67,9 +67,10 @@ fn appended_configuration<'a>(
     };
 
     // Followers merely copy these entries, and a server that is starting up merely reads them.
-    // A record has the state after its step, in which the leader may also have resigned.
+    // A record has the state after its step, in which the leader may also have resigned. The state
+    // of a later term does not show what the leader knew when it accepted the change.
     let state = record.state?;
-    if state.role != Role::Leader && !cx.led_before_step(leader, entry_term) {
+    if state.role != Role::Leader && !cx.led_before_step(leader, state.term) {
         return None;
     }
 
