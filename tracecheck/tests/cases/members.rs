@@ -43,7 +43,7 @@ fn joint() -> Script {
     script.commit(1, 1, &[SECOND]).clone()
 }
 
-/// s1 begins a step in which it stops being the leader, without leaving its term.
+/// s1 begins a step in which it stops being the leader of term 1.
 fn resign(script: &mut Script) {
     script.set(1, |state| (state.role, state.leader_id) = (Role::Follower, None));
     script.record(1, Event::CoordStepDown { server_id: s(1), term: 1 });
@@ -120,6 +120,7 @@ fn one_change_at_a_time() -> Cases {
         script.write(1, &[(2, 2, 0)]).configure(1, (3, 2, 0), &[1, 2], &[], &[]).end()
     };
     let lost = with_pending_change().skip(s(1), 1).configure(1, THIRD, &[1], &[], &[]).end();
+
     Cases::of("M2")
         .fail("the previous change is not committed", with_pending_change().configure(1, THIRD, &[1], &[], &[]).end(),
             "s1 changed the configuration before the previous change, entry 2, was committed.",
