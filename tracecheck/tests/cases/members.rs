@@ -85,6 +85,18 @@ fn rewritten() -> Script {
     script.write(1, &log).end()
 }
 
+/// s1 is deposed by a snapshot that ends with an entry of its term, which it has not written yet.
+fn deposed_by_snapshot() -> Script {
+    let mut script = leader();
+    script.election(2, 3, 2).send(2, Kind::InstallRequest, 1, 2).set(1, |state| {
+        (state.term, state.role, state.voted_for, state.leader_id) =
+            (2, Role::Follower, None, None);
+    });
+    let (voters, voters_outgoing, learners) = (vec![s(2)], vec![], vec![]);
+    let event = Event::ConfigEntry { index: 3, entry_term: 1, voters, voters_outgoing, learners };
+    script.recv(1, 2).record(1, event).end()
+}
+
 #[rustfmt::skip]
 fn safe_transitions() -> Cases {
     let wrong_outgoing = leader().configure(1, SECOND, &[1, 2], &[1, 2], &[]).end();
@@ -102,10 +114,13 @@ fn safe_transitions() -> Cases {
             "s1 replaced the voters s1 with s1 and s2 in a single step.", &["s1#22 entry 3: the voters are s1 and s2"])
         .fail("in the step in which the leader resigns", leader().then(resign).configure(1, SECOND, &[2], &[], &[]).end(),
             "s1 replaced the voters s1, s2 and s3 with s2 in a single step.", &["s1#16 entry 2: the voters are s2"])
+        .fail("in the step in which the leader is deposed", leader().then(depose).configure(1, SECOND, &[2], &[], &[]).end(),
+            "s1 replaced the voters s1, s2 and s3 with s2 in a single step.", &["s1#16 entry 2: the voters are s2"])
         .pass("from three voters to one with a joint configuration",
             joint().configure(1, THIRD, &[1], &[], &[]).end(), 2)
         .pass("a change is rolled back", joint().configure(1, THIRD, &[1, 2, 3], &[], &[]).end(), 2)
         .pass("the leader rewrites its whole log, including configurations", rewritten(), 3)
+        .vacuous("the configuration of a snapshot that deposes the leader", deposed_by_snapshot())
         .pass("one voter at a time", leader().configure(1, SECOND, &[1, 2], &[], &[]).end(), 1)
         .unknown("a record of the leader is missing", lost, "a configuration")
 }
@@ -136,10 +151,14 @@ fn one_change_at_a_time() -> Cases {
             with_pending_change().then(resign).configure(1, THIRD, &[2], &[], &[]).end(),
             "s1 changed the configuration before the previous change, entry 2, was committed.",
             &["s1#19 entry 3 changes the configuration; the commit index is 1"])
+        .fail("in the step in which the leader is deposed",
+            with_pending_change().then(depose).configure(1, THIRD, &[2], &[], &[]).end(),
+            "s1 changed the configuration before the previous change, entry 2, was committed.",
+            &["s1#19 entry 3 changes the configuration; the commit index is 1"])
         .pass("one change after the other", joint().configure(1, THIRD, &[1], &[], &[]).end(), 2)
         .pass("the leader resigns with the last change", joint().then(resign).configure(1, THIRD, &[1], &[], &[]).end(), 2)
-        .vacuous("a deposed leader writes a change that it accepted earlier",
-            leader().then(depose).configure(1, SECOND, &[1, 2], &[], &[]).end())
+        .pass("a deposed leader writes a change that it accepted earlier",
+            leader().then(depose).configure(1, SECOND, &[1, 2], &[], &[]).end(), 1)
         .vacuous("a deposed leader copies two changes",
             leader().then(depose).configure(1, (2, 2, 0), &[1, 2], &[], &[]).configure(1, (3, 2, 0), &[2], &[], &[]).end())
         .unknown("a record of the leader is missing", lost, "a configuration")

@@ -44,6 +44,9 @@ struct SafeTransitions;
 /// A configuration that a judged leader is appending, and the one before it.
 struct AppendedConfiguration<'a> {
     leader: Server,
+    /// The term that it leads, or led until this step.
+    term: Term,
+    /// Its state after the step.
     state: State,
     /// The leader's log without the new entry.
     log: &'a Log,
@@ -67,12 +70,18 @@ fn appended_configuration<'a>(
     };
 
     // Followers merely copy these entries, and a server that is starting up merely reads them.
-    // A record has the state after its step, in which the leader may also have resigned. The state
-    // of a later term does not show what the leader knew when it accepted the change.
+    // A record has the state after its step, in which the leader may have lost its role. If it
+    // received a snapshot, the record may be that of the snapshot's configuration.
     let state = record.state?;
-    if state.role != Role::Leader && !cx.led_before_step(leader, state.term) {
+    let term = if state.role == Role::Leader {
+        state.term
+    } else if cx.led_before_step(leader, entry_term)
+        && !cx.step(leader).handles(Kind::InstallRequest)
+    {
+        entry_term
+    } else {
         return None;
-    }
+    };
 
     // A leader may rewrite entries that are already in its log, and each rewrite is recorded again.
     let log = cx.log(leader)?;
@@ -90,7 +99,7 @@ fn appended_configuration<'a>(
     if is_no_op(cx, old, &new) {
         return None;
     }
-    Some(AppendedConfiguration { leader, state, log, index, new, old_index, old })
+    Some(AppendedConfiguration { leader, term, state, log, index, new, old_index, old })
 }
 
 /// Whether an entry only repeats the configuration. Other Rafts begin a term with such an entry.
@@ -225,14 +234,13 @@ impl Rule for OneChangeAtATime {
         if let Some(failure) = check_first_commit(cx, record) {
             return tally.fail_unless_missing(cx.missing(), "a replica of the entry", failure);
         }
-        let Some(AppendedConfiguration { leader: server, state, index, old_index, .. }) =
+        let Some(AppendedConfiguration { leader: server, term, state, index, old_index, .. }) =
             appended_configuration(cx, record)
         else {
             return;
         };
 
         let committed = state.commit_index;
-        let term = state.term;
         let committed_term = cx.log(server).and_then(|log| log.term_at(committed));
         let failure = if old_index > committed {
             Failure::new(
@@ -603,8 +611,12 @@ impl Rule for LearnersCatchUp {
         }
 
         let Some(change) = appended_configuration(cx, record) else { return };
+        // The commit index of a later term may be higher than when the leader accepted the change.
+        if change.state.term != change.term {
+            return;
+        }
         let commit_index = change.state.commit_index.min(change.index.saturating_sub(1));
-        self.committed.insert((change.index, change.state.term), commit_index);
+        self.committed.insert((change.index, change.term), commit_index);
 
         // Judge the servers that did not vote before. An outgoing voter that returns is not one of
         // them: it still votes while the configuration is joint.
