@@ -257,6 +257,46 @@ fn only_the_leader_of_a_term_provides_entries_and_snapshots() {
 }
 
 #[test]
+fn a_deposed_leader_may_write_only_its_own_entries_and_those_of_the_request() {
+    let write = |sent: &'static [u64], term: u64| {
+        after_commit("assumed", |run| {
+            let request = run.elect(1, 2, 2).write(1, 2, &[2]).append(1, 0, (1, 1), sent);
+            let state = json!({ "term": 2, "role": "follower", "votedFor": null, "lastIndex": 2,
+                "lastTerm": term });
+            run.receive(0, request, state)
+                .and("writes", json!([{ "from": 2, "entries": entries(2, &[term]) }]));
+        })
+    };
+    assert_eq!(write(&[], 1), "");
+    assert_eq!(write(&[2], 2), "");
+    assert_eq!(write(&[], 2), "L11");
+}
+
+#[test]
+fn a_log_may_keep_the_last_entry_of_a_snapshot() {
+    let install = |server: usize, terms: &'static [u64]| {
+        after_commit("assumed", |run| {
+            let follower = 2 - server;
+            run.step(2, json!({ "term": 1 }), json!({})).replicate(0, 2, (0, 0), &[1]);
+            run.elect(1, follower, 2).write(1, 2, &[2]).replicate(1, follower, (1, 1), &[2]);
+            let snapshot = json!({ "index": 2, "term": 2 });
+            run.step(1, json!({ "commitIndex": 2 }), json!({ "snapshot": snapshot }));
+            let request = run
+                .send(json!({ "type": "InstallSnapshot", "to": server, "lastIncludedIndex": 2 }));
+            let state = json!({ "term": 2, "role": "follower", "votedFor": null, "commitIndex": 2,
+                "lastIndex": 1 + terms.len(), "lastTerm": 2 });
+            run.receive(server, request, state).and("snapshot", snapshot);
+            run.and("writes", json!([{ "from": 2, "entries": entries(2, terms) }]));
+        })
+    };
+    // Server 0 is the leader until the snapshot arrives.
+    for server in [2, 0] {
+        assert_eq!(install(server, &[2]), "", "s{server}");
+        assert_eq!(install(server, &[2, 2]), "L11", "s{server}");
+    }
+}
+
+#[test]
 fn replies_that_promise_nothing_new_only_warn() {
     let early_heartbeat_reply = after_commit("real", |run| {
         let heartbeat = run.append(0, 2, (0, 0), &[]);

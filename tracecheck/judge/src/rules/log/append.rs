@@ -182,10 +182,14 @@ fn has_earlier_conflict(cx: &Context, server: Server) -> bool {
 fn check_from_leader(cx: &Context, server: Server, entries: &[EntryId]) -> Option<Failure> {
     let &EntryId(index, entry_term, _) = entries.last()?;
     let (before, after) = (cx.state_before_step(server)?, cx.state(server)?);
-    let leads = before.role == Role::Leader || after.role == Role::Leader;
+    // A leader may write its own entries in the step in which it is deposed.
+    let leads =
+        after.role == Role::Leader || (before.role == Role::Leader && entry_term <= before.term);
     // Before its first message, a server may bootstrap its log.
     let is_bootstrap = before.last_index == 0 && cx.server(server)?.last_recv.is_none();
-    if leads || is_bootstrap || index <= before.last_index {
+    // A log may keep the last entry of a snapshot, as a sentinel.
+    let is_new = index > before.last_index.max(cx.log(server)?.snapshot_index());
+    if leads || is_bootstrap || !is_new {
         return None;
     }
 
