@@ -273,6 +273,18 @@ fn a_deposed_leader_may_write_only_its_own_entries_and_those_of_the_request() {
 }
 
 #[test]
+fn a_commit_index_that_falls_does_not_make_a_change_early() {
+    for (term, role) in [(1, "leader"), (2, "follower")] {
+        let objections = after_commit("assumed", |run| {
+            let change = json!({ "term": 1, "config": { "voters": [0, 1] } });
+            let state = json!({ "term": term, "role": role, "commitIndex": 0, "lastIndex": 2 });
+            run.step(0, state, json!({ "writes": [{ "from": 2, "entries": [change] }] }));
+        });
+        assert!(objections.contains("L8") && !objections.contains("M2"), "{role}: {objections}");
+    }
+}
+
+#[test]
 fn a_log_may_keep_the_last_entry_of_a_snapshot() {
     let install = |server: usize, terms: &'static [u64]| {
         after_commit("assumed", |run| {

@@ -240,7 +240,9 @@ impl Rule for OneChangeAtATime {
             return;
         };
 
-        let committed = state.commit_index;
+        // L8 reports a commit index that falls.
+        let committed_before = cx.state_before_step(server).map_or(0, |state| state.commit_index);
+        let committed = state.commit_index.max(committed_before);
         let committed_term = cx.log(server).and_then(|log| log.term_at(committed));
         let failure = if old_index > committed {
             Failure::new(
