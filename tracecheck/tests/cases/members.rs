@@ -318,6 +318,7 @@ fn learners_catch_up() -> Cases {
             "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even \
              though entry 1 had been committed before it became a learner.",
             &["s1#23 entry 3: s4 becomes a voter"])
+        .vacuous("a deposed leader writes a promotion late", promote(caught_up().then(depose).clone()))
         .fail("a learner for the second time, without the entries in between", promote_twice(false),
             "s1 promoted s4 to voter when s4 was known to have entries up to 2, even though entry \
              4 had been committed before it became a learner.",

@@ -273,7 +273,7 @@ fn a_deposed_leader_may_write_only_its_own_entries_and_those_of_the_request() {
 }
 
 #[test]
-fn a_commit_index_that_falls_does_not_make_a_change_early() {
+fn a_decreasing_commit_index_does_not_make_a_change_early() {
     for (term, role) in [(1, "leader"), (2, "follower")] {
         let objections = after_commit("assumed", |run| {
             let change = json!({ "term": 1, "config": { "voters": [0, 1] } });
@@ -286,9 +286,8 @@ fn a_commit_index_that_falls_does_not_make_a_change_early() {
 
 #[test]
 fn a_log_may_keep_the_last_entry_of_a_snapshot() {
-    let install = |server: usize, terms: &'static [u64]| {
+    let install = |server: usize, follower: usize, terms: &'static [u64]| {
         after_commit("assumed", |run| {
-            let follower = 2 - server;
             run.step(2, json!({ "term": 1 }), json!({})).replicate(0, 2, (0, 0), &[1]);
             run.elect(1, follower, 2).write(1, 2, &[2]).replicate(1, follower, (1, 1), &[2]);
             let snapshot = json!({ "index": 2, "term": 2 });
@@ -302,9 +301,9 @@ fn a_log_may_keep_the_last_entry_of_a_snapshot() {
         })
     };
     // Server 0 is the leader until the snapshot arrives.
-    for server in [2, 0] {
-        assert_eq!(install(server, &[2]), "", "s{server}");
-        assert_eq!(install(server, &[2, 2]), "L11", "s{server}");
+    for (server, follower) in [(2, 0), (0, 2)] {
+        assert_eq!(install(server, follower, &[2]), "", "s{server}");
+        assert_eq!(install(server, follower, &[2, 2]), "L11", "s{server}");
     }
 }
 

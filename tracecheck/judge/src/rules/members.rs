@@ -240,7 +240,7 @@ impl Rule for OneChangeAtATime {
             return;
         };
 
-        // L8 reports a commit index that falls.
+        // A commit index that decreases violates L8, but does not undo a commit.
         let committed_before = cx.state_before_step(server).map_or(0, |state| state.commit_index);
         let committed = state.commit_index.max(committed_before);
         let committed_term = cx.log(server).and_then(|log| log.term_at(committed));
