@@ -258,18 +258,21 @@ fn only_the_leader_of_a_term_provides_entries_and_snapshots() {
 
 #[test]
 fn a_deposed_leader_may_write_only_its_own_entries_and_those_of_the_request() {
-    let write = |sent: &'static [u64], term: u64| {
+    let write = |sent: &'static [u64], terms: &'static [u64]| {
         after_commit("assumed", |run| {
             let request = run.elect(1, 2, 2).write(1, 2, &[2]).append(1, 0, (1, 1), sent);
-            let state = json!({ "term": 2, "role": "follower", "votedFor": null, "lastIndex": 2,
-                "lastTerm": term });
+            let state = json!({ "term": 2, "role": "follower", "votedFor": null,
+                "lastIndex": 1 + terms.len(), "lastTerm": terms.last() });
             run.receive(0, request, state)
-                .and("writes", json!([{ "from": 2, "entries": entries(2, &[term]) }]));
+                .and("writes", json!([{ "from": 2, "entries": entries(2, terms) }]));
         })
     };
-    assert_eq!(write(&[], 1), "");
-    assert_eq!(write(&[2], 2), "");
-    assert_eq!(write(&[], 2), "L11");
+    assert_eq!(write(&[], &[1]), "");
+    assert_eq!(write(&[], &[1, 1]), "");
+    assert_eq!(write(&[2], &[2]), "");
+    assert_eq!(write(&[], &[2]), "L11");
+    // An entry of its own term at the end does not excuse the ones before it.
+    assert_eq!([write(&[], &[2, 1]), write(&[2], &[2, 1])], ["L11", "L11"]);
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! When entries may be replaced: never by a leader (L1), and by a follower only on a conflict
-//! (L11).
+//! How a log may change: a leader only appends (L1), and a follower takes the leader's entries and
+//! replaces its own only on a conflict (L11).
 
 use crate::context::{Context, ReplacedEntries, RequestLookup, Slot};
 use crate::needs::{LOGS, REQUESTS, STATES};
@@ -96,8 +96,8 @@ impl Rule for AppendOnly {
 pub(crate) const L11: RuleInfo = RuleInfo {
     id: "L11",
     lab: "2B",
-    sentence: "A follower replaces entries only starting at the first index where its entry's term \
-               differs from the leader's.",
+    sentence: "A follower appends only the leader's entries, and replaces entries only starting at \
+               the first index where its entry's term differs from the leader's.",
     source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 3 (delete what conflicts, \
              and what follows it)",
     explanation: "\
@@ -183,8 +183,8 @@ fn check_from_leader(cx: &Context, server: Server, entries: &[EntryId]) -> Optio
     let &EntryId(index, entry_term, _) = entries.last()?;
     let (before, after) = (cx.state_before_step(server)?, cx.state(server)?);
     // A leader may write its own entries in the step in which it is deposed.
-    let leads =
-        after.role == Role::Leader || (before.role == Role::Leader && entry_term <= before.term);
+    let are_own = entries.iter().all(|&EntryId(_, term, _)| term <= before.term);
+    let leads = after.role == Role::Leader || (before.role == Role::Leader && are_own);
     // Before its first message, a server may bootstrap its log.
     let is_bootstrap = before.last_index == 0 && cx.server(server)?.last_recv.is_none();
     // A log may keep the last entry of a snapshot, as a sentinel.
