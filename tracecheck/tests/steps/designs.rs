@@ -1,5 +1,6 @@
 //! Safe designs pass or get a warning, and the bug next to each fails.
 
+use super::input::check;
 use super::{Run, entries};
 use serde_json::json;
 
@@ -256,23 +257,37 @@ fn only_the_leader_of_a_term_provides_entries_and_snapshots() {
     assert_eq!(after_commit("assumed", |run| _ = run.idle(1).send(snapshot)), "E6");
 }
 
+/// Server 0 writes entries with these `terms` in the step in which a request deposes it.
+fn write_when_deposed(sent: &[u64], terms: &[u64]) -> Run {
+    let mut run = Run::with_commit("assumed");
+    let request = run.elect(1, 2, 2).write(1, 2, &[2]).append(1, 0, (1, 1), sent);
+    let state = json!({ "term": 2, "role": "follower", "votedFor": null,
+        "lastIndex": 1 + terms.len(), "lastTerm": terms.last() });
+    run.receive(0, request, state)
+        .and("writes", json!([{ "from": 2, "entries": entries(2, terms) }]));
+    run
+}
+
 #[test]
 fn a_deposed_leader_may_write_only_its_own_entries_and_those_of_the_request() {
-    let write = |sent: &'static [u64], terms: &'static [u64]| {
-        after_commit("assumed", |run| {
-            let request = run.elect(1, 2, 2).write(1, 2, &[2]).append(1, 0, (1, 1), sent);
-            let state = json!({ "term": 2, "role": "follower", "votedFor": null,
-                "lastIndex": 1 + terms.len(), "lastTerm": terms.last() });
-            run.receive(0, request, state)
-                .and("writes", json!([{ "from": 2, "entries": entries(2, terms) }]));
-        })
-    };
-    assert_eq!(write(&[], &[1]), "");
-    assert_eq!(write(&[], &[1, 1]), "");
-    assert_eq!(write(&[2], &[2]), "");
-    assert_eq!(write(&[], &[2]), "L11");
+    assert_eq!(write_when_deposed(&[], &[1]).objections(), "");
+    assert_eq!(write_when_deposed(&[], &[1, 1]).objections(), "");
+    assert_eq!(write_when_deposed(&[2], &[2]).objections(), "");
+    assert_eq!(write_when_deposed(&[], &[2]).objections(), "L11");
     // An entry of its own term at the end does not excuse the ones before it.
-    assert_eq!([write(&[], &[2, 1]), write(&[2], &[2, 1])], ["L11", "L11"]);
+    assert_eq!(write_when_deposed(&[], &[2, 1]).objections(), "L11");
+    assert_eq!(write_when_deposed(&[2], &[2, 1]).objections(), "L11");
+}
+
+#[test]
+fn the_report_names_the_first_entry_that_no_leader_sent() {
+    let assert_names = |sent: &[u64], terms: &[u64], entry: &str| {
+        let out = check(&write_when_deposed(sent, terms).text(), &[]).out;
+        assert!(out.contains(&format!("s0 appended {entry},")), "{out}");
+    };
+    assert_names(&[], &[2, 1], "entry 2 of term 2");
+    assert_names(&[], &[1, 2, 2], "entry 3 of term 2");
+    assert_names(&[2], &[2, 2, 2], "entry 3 of term 2");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use rand_pcg::Pcg64;
 use serde_json::{Value, json};
 use tracecheck::{Overall, judge_text};
 
-fn check(text: &str, options: &[&str]) -> CliOutput {
+pub(super) fn check(text: &str, options: &[&str]) -> CliOutput {
     let cli = Cli::new();
     cli.file("run.jsonl", text);
     cli.run(&[&["check", "run.jsonl"], options].concat())

@@ -96,16 +96,18 @@ impl Rule for AppendOnly {
 pub(crate) const L11: RuleInfo = RuleInfo {
     id: "L11",
     lab: "2B",
-    sentence: "A follower appends only the leader's entries, and replaces entries only starting at \
-               the first index where its entry's term differs from the leader's.",
+    sentence: "A follower appends no more than the leader sent, and replaces entries only starting \
+               at the first index where its entry's term differs from the leader's.",
     source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 3 (delete what conflicts, \
-             and what follows it)",
+             and what follows it) and 4 (append new entries)",
     explanation: "\
 AppendEntries can be delayed or duplicated. An old request may end before the follower's last entry; a follower
 that truncates its log there loses entries that it has acknowledged and that may be committed.
 So find the first entry in the request whose term differs from the entry in the log at that index, and truncate
 there. If no entry differs, truncate nothing, however short the request is.
-A common bug is to truncate the log after prevLogIndex and then append all the entries in the request.",
+A common bug is to truncate the log after prevLogIndex and then append all the entries in the request.
+In a trace of steps, the rule also reports a follower that appends beyond the requests of its current term. Check
+the role before appending a command, and drop the unwritten entries of a request when the term changes.",
     example: include_str!("../examples/L11.jsonl"),
     wants: Wants::Only(&[Action::LogWrite]),
     needs: &[REQUESTS, STATES, LOGS],
@@ -178,28 +180,30 @@ fn has_earlier_conflict(cx: &Context, server: Server) -> bool {
         && own_term != request.term_at(request.last())
 }
 
-/// Checks that a follower extends its log only with entries from the leader of its term.
+/// Checks that a follower extends its log no further than the leader of its term has sent entries.
 fn check_from_leader(cx: &Context, server: Server, entries: &[EntryId]) -> Option<Failure> {
-    let &EntryId(index, entry_term, _) = entries.last()?;
     let (before, after) = (cx.state_before_step(server)?, cx.state(server)?);
-    // A leader may write its own entries in the step in which it is deposed.
-    let are_own = entries.iter().all(|&EntryId(_, term, _)| term <= before.term);
-    let leads = after.role == Role::Leader || (before.role == Role::Leader && are_own);
     // Before its first message, a server may bootstrap its log.
     let is_bootstrap = before.last_index == 0 && cx.server(server)?.last_recv.is_none();
-    // A log may keep the last entry of a snapshot, as a sentinel.
-    let is_new = index > before.last_index.max(cx.log(server)?.snapshot_index());
-    if leads || is_bootstrap || !is_new {
+    if after.role == Role::Leader || is_bootstrap {
         return None;
     }
 
     let term = after.term;
     let updates = cx.replica(server)?.leader_updates;
-    let is_sent = (updates.term == term && index <= updates.verified)
-        || cx.open_requests(server, term).any(|request| index <= request.last());
-    if is_sent {
-        return None;
-    }
+    let is_sent = |index: Index| {
+        (updates.term == term && index <= updates.verified)
+            || cx.open_requests(server, term).any(|request| index <= request.last())
+    };
+    // A log may keep the last entry of a snapshot, as a sentinel.
+    let old_end = before.last_index.max(cx.log(server)?.snapshot_index());
+    // A leader may write its own entries in the step in which it is deposed.
+    let is_own = |entry_term: Term| before.role == Role::Leader && entry_term <= before.term;
+
+    let &EntryId(index, entry_term, _) = entries
+        .iter()
+        .skip_while(|&&EntryId(_, entry_term, _)| is_own(entry_term))
+        .find(|&&EntryId(index, _, _)| index > old_end && !is_sent(index))?;
     Some(Failure::new(
         format!(
             "{server} appended entry {index} of term {entry_term}, but was not the leader, and no \
