@@ -257,6 +257,24 @@ fn only_the_leader_of_a_term_provides_entries_and_snapshots() {
     assert_eq!(after_commit("assumed", |run| _ = run.idle(1).send(snapshot)), "E6");
 }
 
+#[test]
+fn a_follower_may_append_a_queued_request_in_the_step_that_ends_its_term() {
+    let append = |role: &'static str, vote: Option<u64>, terms: &'static [u64]| {
+        after_commit("assumed", |run| {
+            let request = run.write(0, 2, &[1]).append(0, 1, (1, 1), &[1]);
+            run.receive(1, request, json!({}));
+            let state = json!({ "term": 2, "role": role, "votedFor": vote,
+                "lastIndex": 1 + terms.len(), "lastTerm": terms.last() });
+            run.step(1, state, json!({ "writes": [{ "from": 2, "entries": entries(2, terms) }] }));
+        })
+    };
+    for (role, vote) in [("candidate", Some(1)), ("follower", None)] {
+        assert_eq!(append(role, vote, &[1]), "", "{role}");
+        assert_eq!(append(role, vote, &[1, 1]), "L11", "{role}");
+        assert_eq!(append(role, vote, &[2]), "L11", "{role}");
+    }
+}
+
 /// Server 0 writes entries with these `terms` in the step in which a request deposes it.
 fn write_when_deposed(sent: &[u64], terms: &[u64]) -> Run {
     let mut run = Run::with_commit("assumed");

@@ -96,8 +96,8 @@ impl Rule for AppendOnly {
 pub(crate) const L11: RuleInfo = RuleInfo {
     id: "L11",
     lab: "2B",
-    sentence: "A follower appends no more than the leader sent, and replaces entries only starting \
-               at the first index where its entry's term differs from the leader's.",
+    sentence: "A follower extends its log no further than its leader sent, and replaces entries \
+               only starting at the first index where its entry's term differs from the leader's.",
     source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 3 (delete what conflicts, \
              and what follows it) and 4 (append new entries)",
     explanation: "\
@@ -106,8 +106,8 @@ that truncates its log there loses entries that it has acknowledged and that may
 So find the first entry in the request whose term differs from the entry in the log at that index, and truncate
 there. If no entry differs, truncate nothing, however short the request is.
 A common bug is to truncate the log after prevLogIndex and then append all the entries in the request.
-In a trace of steps, the rule also reports a follower that appends beyond the requests of its current term. Check
-the role before appending a command, and drop the unwritten entries of a request when the term changes.",
+In a trace of steps, the rule also reports a follower that extends its log beyond the requests of its term. Check
+the role before appending a command, and discard a queued request if the term changes before it is appended.",
     example: include_str!("../examples/L11.jsonl"),
     wants: Wants::Only(&[Action::LogWrite]),
     needs: &[REQUESTS, STATES, LOGS],
@@ -180,30 +180,42 @@ fn has_earlier_conflict(cx: &Context, server: Server) -> bool {
         && own_term != request.term_at(request.last())
 }
 
+/// Returns the last index that the server has received from the leader of `term`, or 0.
+fn last_received(cx: &Context, server: Server, term: Term) -> Option<Index> {
+    let updates = cx.replica(server)?.leader_updates;
+    let answered = if updates.term == term { updates.verified } else { 0 };
+    let unanswered = cx.open_requests(server, term).map(|request| request.last()).max();
+    Some(answered.max(unanswered.unwrap_or(0)))
+}
+
 /// Checks that a follower extends its log no further than the leader of its term has sent entries.
 fn check_from_leader(cx: &Context, server: Server, entries: &[EntryId]) -> Option<Failure> {
+    let &EntryId(last, _, _) = entries.last()?;
     let (before, after) = (cx.state_before_step(server)?, cx.state(server)?);
     // Before its first message, a server may bootstrap its log.
     let is_bootstrap = before.last_index == 0 && cx.server(server)?.last_recv.is_none();
-    if after.role == Role::Leader || is_bootstrap {
+    // A log may keep the last entry of a snapshot, as a sentinel.
+    let old_end = before.last_index.max(cx.log(server)?.snapshot_index());
+    if after.role == Role::Leader || is_bootstrap || last <= old_end {
         return None;
     }
 
     let term = after.term;
-    let updates = cx.replica(server)?.leader_updates;
-    let is_sent = |index: Index| {
-        (updates.term == term && index <= updates.verified)
-            || cx.open_requests(server, term).any(|request| index <= request.last())
-    };
-    // A log may keep the last entry of a snapshot, as a sentinel.
-    let old_end = before.last_index.max(cx.log(server)?.snapshot_index());
-    // A leader may write its own entries in the step in which it is deposed.
-    let is_own = |entry_term: Term| before.role == Role::Leader && entry_term <= before.term;
+    let limit = old_end.max(last_received(cx, server, term)?);
+    if last <= limit {
+        return None;
+    }
 
+    // A step does not show whether the write came before the change of term or role. So the write
+    // may start with entries that the server could append before the step.
+    let limit_before = match before.role {
+        Role::Leader => Index::MAX,
+        _ => old_end.max(last_received(cx, server, before.term)?),
+    };
     let &EntryId(index, entry_term, _) = entries
         .iter()
-        .skip_while(|&&EntryId(_, entry_term, _)| is_own(entry_term))
-        .find(|&&EntryId(index, _, _)| index > old_end && !is_sent(index))?;
+        .skip_while(|&&EntryId(index, term, _)| term <= before.term && index <= limit_before)
+        .find(|&&EntryId(index, _, _)| index > limit)?;
     Some(Failure::new(
         format!(
             "{server} appended entry {index} of term {entry_term}, but was not the leader, and no \
