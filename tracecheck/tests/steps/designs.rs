@@ -275,6 +275,21 @@ fn a_follower_may_append_a_queued_request_in_the_step_that_ends_its_term() {
     }
 }
 
+#[test]
+fn a_queued_request_may_replace_entries_in_the_step_that_ends_its_term() {
+    let replace = |sent: &'static [u64]| {
+        after_commit("assumed", |run| {
+            run.write(0, 2, &[1]).elect(1, 2, 2).write(1, 2, &[2]);
+            let request = run.append(1, 0, (1, 1), sent);
+            run.receive(0, request, json!({ "term": 2, "role": "follower", "votedFor": null }));
+            let state = json!({ "term": 3, "role": "candidate", "votedFor": 0, "lastTerm": 2 });
+            run.step(0, state, json!({ "writes": [{ "from": 2, "entries": entries(2, &[2]) }] }));
+        })
+    };
+    assert_eq!(replace(&[2]), "");
+    assert_eq!(replace(&[]), "L11");
+}
+
 /// Server 0 writes entries with these `terms` in the step in which a request deposes it.
 fn write_when_deposed(sent: &[u64], terms: &[u64]) -> Run {
     let mut run = Run::with_commit("assumed");

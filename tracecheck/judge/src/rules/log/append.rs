@@ -4,7 +4,9 @@
 use crate::context::{Context, ReplacedEntries, RequestLookup, Slot};
 use crate::needs::{LOGS, REQUESTS, STATES};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
-use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, Term};
+use tracecheck_schema::{
+    Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, State, Term,
+};
 
 pub(crate) const L1: RuleInfo = RuleInfo {
     id: "L1",
@@ -163,9 +165,13 @@ fn delayed_entry(cx: &Context, server: Server, from: Index) -> Option<LeaderEntr
     if cx.properties().answers_in_order {
         return None;
     }
-    cx.open_requests(server, cx.state(server)?.term).find_map(|request| {
-        Some(LeaderEntry::Entry { term: request.term_at(from)?, request: Some(request.at) })
-    })
+    let entry_in = |state: &State| {
+        cx.open_requests(server, state.term).find_map(|request| {
+            Some(LeaderEntry::Entry { term: request.term_at(from)?, request: Some(request.at) })
+        })
+    };
+    // The write may have come before the step's change of term.
+    entry_in(cx.state(server)?).or_else(|| entry_in(cx.state_before_step(server)?))
 }
 
 /// Whether the log still conflicts with the last entry that the request covers. Outside the labs, a
