@@ -98,8 +98,9 @@ impl Rule for AppendOnly {
 pub(crate) const L11: RuleInfo = RuleInfo {
     id: "L11",
     lab: "2B",
-    sentence: "A follower extends its log no further than its leader sent, and replaces entries \
-               only starting at the first index where its entry's term differs from the leader's.",
+    sentence: "A follower never extends its log past the last entry that the leader sent, and \
+               replaces entries only starting at the first index where its entry's term differs \
+               from the leader's.",
     source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 3 (delete what conflicts, \
              and what follows it) and 4 (append new entries)",
     explanation: "\
@@ -108,8 +109,8 @@ that truncates its log there loses entries that it has acknowledged and that may
 So find the first entry in the request whose term differs from the entry in the log at that index, and truncate
 there. If no entry differs, truncate nothing, however short the request is.
 A common bug is to truncate the log after prevLogIndex and then append all the entries in the request.
-In a trace of steps, the rule also reports a follower that extends its log beyond the requests of its term. Check
-the role before appending a command, and discard a queued request if the term changes before it is appended.",
+The length of the log is checked only in a trace of steps. If a log grows too far, check that only the leader
+appends new commands, and that a follower discards its queued requests when its term changes.",
     example: include_str!("../examples/L11.jsonl"),
     wants: Wants::Only(&[Action::LogWrite]),
     needs: &[REQUESTS, STATES, LOGS],
@@ -194,23 +195,19 @@ fn last_received(cx: &Context, server: Server, term: Term) -> Option<Index> {
     Some(answered.max(unanswered.unwrap_or(0)))
 }
 
-/// Checks that a follower extends its log no further than the leader of its term has sent entries.
+/// Checks that a follower does not extend its log past the last entry that its leader sent.
 fn check_from_leader(cx: &Context, server: Server, entries: &[EntryId]) -> Option<Failure> {
-    let &EntryId(last, _, _) = entries.last()?;
     let (before, after) = (cx.state_before_step(server)?, cx.state(server)?);
     // Before its first message, a server may bootstrap its log.
     let is_bootstrap = before.last_index == 0 && cx.server(server)?.last_recv.is_none();
-    // A log may keep the last entry of a snapshot, as a sentinel.
-    let old_end = before.last_index.max(cx.log(server)?.snapshot_index());
-    if after.role == Role::Leader || is_bootstrap || last <= old_end {
+    if after.role == Role::Leader || is_bootstrap {
         return None;
     }
 
+    // A log may keep the last entry of a snapshot, as a sentinel.
+    let old_end = before.last_index.max(cx.log(server)?.snapshot_index());
     let term = after.term;
     let limit = old_end.max(last_received(cx, server, term)?);
-    if last <= limit {
-        return None;
-    }
 
     // A step does not show whether the write came before the change of term or role. So the write
     // may start with entries that the server could append before the step.
