@@ -7,6 +7,7 @@ use super::{GeneratedMutant, Sources};
 use labs::error::CliError;
 use labs::files::Files;
 use serde::Deserialize;
+use std::collections::BTreeSet;
 
 /// Path of the file, relative to the workspace root.
 const PATH: &str = "grading/harmless.toml";
@@ -36,8 +37,18 @@ struct Explanation {
 impl Explanation {
     fn covers(&self, mutant: &GeneratedMutant, sources: &Sources) -> bool {
         self.function == mutant.function
-            && self.changes.contains(&mutant.key(sources.text(&mutant.path)))
+            && descriptions(mutant, sources).iter().any(|change| self.changes.contains(change))
     }
+}
+
+/// Returns the two ways to list a mutant. The first also matches the same change on an equal line
+/// of its function. The second tells them apart by the line before.
+fn descriptions(mutant: &GeneratedMutant, sources: &Sources) -> [String; 2] {
+    let text = sources.text(&mutant.path);
+    let key = mutant.key(text);
+    let previous_line = text.lines().nth(mutant.mutant.line.saturating_sub(2)).unwrap_or_default();
+    let exact = format!("{key} after `{}`", previous_line.trim());
+    [key, exact]
 }
 
 impl Explanations {
@@ -60,10 +71,12 @@ impl Explanations {
 
     /// Returns the function and change of each entry that no longer matches any of these mutants.
     pub(super) fn stale(&self, mutants: &[GeneratedMutant], sources: &Sources) -> Vec<String> {
-        let existing: std::collections::BTreeSet<(&str, String)> = mutants
-            .iter()
-            .map(|mutant| (mutant.function.as_str(), mutant.key(sources.text(&mutant.path))))
-            .collect();
+        let mut existing = BTreeSet::new();
+        for mutant in mutants {
+            for change in descriptions(mutant, sources) {
+                existing.insert((mutant.function.as_str(), change));
+            }
+        }
 
         let mut stale = Vec::new();
         for Explanation { function, changes, .. } in self.harmless.iter().chain(&self.missed) {
