@@ -2,7 +2,7 @@
 //! faults.
 
 use crate::fault::Kind;
-use crate::judge::Report;
+use crate::report::Report;
 use anyhow::{Context, Result};
 use plotters::coord::Shift;
 use plotters::drawing::DrawingAreaErrorKind;

@@ -1,9 +1,7 @@
 //! The command line, and the program's output.
 
 use anyhow::{Context, Result, bail, ensure};
-use chaos::{
-    Finding, Kind, Plan, Report, RunError, check_fault_supported, check_hosts_supported, draw, play,
-};
+use chaos::{Kind, Plan, RunError, check_fault_supported, check_hosts_supported, draw, play};
 use clap::{Parser, ValueEnum};
 use raftlab_options::chaos::{Arguments, NetworkMode};
 use std::fs;
@@ -46,6 +44,7 @@ fn run(arguments: &Arguments) -> Result<u8> {
         clients: arguments.clients,
         rate: arguments.rate,
         faults,
+        needs_every_fault: !arguments.faults.is_empty(),
         hosts: use_hosts,
         folder,
         program,
@@ -76,12 +75,12 @@ fn run(arguments: &Arguments) -> Result<u8> {
         }
         Err(RunError::Failed(reason)) => bail!(reason),
     };
-    print_report(&report);
+    println!("\n{report}");
     let chart_path = plan.folder.join("chaos.svg");
     fs::write(&chart_path, draw(&report, &format!("seed {}", plan.seed))?)
         .with_context(|| format!("cannot write {}", chart_path.display()))?;
     println!("Chart: {}", chart_path.display());
-    let code = exit_code(&report);
+    let code = report.exit_code();
     if code == 0 && !arguments.keep {
         clean_up(&plan.folder);
     } else {
@@ -153,58 +152,6 @@ fn create_run_folder(arguments: &Arguments) -> Result<PathBuf> {
     Ok(created)
 }
 
-fn print_report(report: &Report) {
-    let succeeded = report.timings.iter().filter(|(_, _, succeeded)| *succeeded).count();
-    println!(
-        "\n{succeeded} operations succeeded, {} had an unknown outcome, {} failed.",
-        report.unknown,
-        report.timings.len() - succeeded - report.unknown
-    );
-    for (kind, impact) in &report.impact {
-        println!(
-            "  {kind:<13} {:>3} times, at most {:>5} ms without a successful operation",
-            impact.times, impact.longest_outage_ms
-        );
-    }
-    if report.skipped > 0 {
-        println!(
-            "  {} faults were skipped because earlier faults were still affecting all eligible \
-             servers",
-            report.skipped
-        );
-    }
-    let megabytes = |bytes: u64| bytes >> 20;
-    let memory = report.memory.iter().map(|(server, first, last)| {
-        format!("{server} {} MB, initially {}", megabytes(*last), megabytes(*first))
-    });
-    println!("Memory use at the end: {}.\n", memory.collect::<Vec<_>>().join("; "));
-    for finding in &report.findings {
-        match finding {
-            Finding::Passed { message } => println!("ok            {message}"),
-            Finding::Inconclusive { message } => println!("INCONCLUSIVE  {message}"),
-            Finding::TimedOut { message } => println!("TOO LATE      {message}"),
-            Finding::Failed { message, proof } => {
-                println!("FAILED        {message}");
-                for line in proof.lines() {
-                    println!("              {line}");
-                }
-            }
-        }
-    }
-    println!();
-}
-
-fn exit_code(report: &Report) -> u8 {
-    let any_finding = |predicate: fn(&Finding) -> bool| report.findings.iter().any(predicate);
-    if any_finding(|finding| matches!(finding, Finding::Failed { .. } | Finding::TimedOut { .. })) {
-        1
-    } else if any_finding(|finding| matches!(finding, Finding::Inconclusive { .. })) {
-        3
-    } else {
-        0
-    }
-}
-
 /// Removes files that are not needed after a run in which all checks passed.
 fn clean_up(folder: &Path) {
     for entry in folder.read_dir().into_iter().flatten().flatten() {
@@ -218,16 +165,19 @@ fn clean_up(folder: &Path) {
 
 /// Returns the command that reproduces the same schedule.
 fn reproduce_command(plan: &Plan) -> String {
-    let faults: Vec<String> = plan.faults.iter().map(Kind::to_string).collect();
-    format!(
-        "cargo labs chaos --seed {} --for {} --servers {} --clients {} --rate {} --network {} \
-         --faults {}",
+    let mut command = format!(
+        "cargo labs chaos --seed {} --for {} --servers {} --clients {} --rate {} --network {}",
         plan.seed,
         humantime::format_duration(plan.time).to_string().replace(' ', ""),
         plan.servers,
         plan.clients,
         plan.rate,
-        if plan.hosts { "hosts" } else { "proxies" },
-        faults.join(",")
-    )
+        if plan.hosts { "hosts" } else { "proxies" }
+    );
+    // Listing the default faults would require each of them to happen.
+    if plan.needs_every_fault {
+        let faults: Vec<String> = plan.faults.iter().map(Kind::to_string).collect();
+        command += &format!(" --faults {}", faults.join(","));
+    }
+    command
 }

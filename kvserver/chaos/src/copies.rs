@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Copies a folder while its server may be running, so the copy can be inconsistent.
@@ -50,16 +50,21 @@ pub(crate) fn remove(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// Corrupts the last byte of the newest snapshot in a folder, if there is one.
-pub(crate) fn damage_snapshot(folder: &Path) -> io::Result<()> {
+/// Returns the newest snapshot in a folder, if there is one.
+pub(crate) fn newest_snapshot(folder: &Path) -> io::Result<Option<PathBuf>> {
     let files = fs::read_dir(folder)?
         .map(|file| file.map(|file| file.path()))
         .collect::<io::Result<Vec<_>>>()?;
-    let newest_snapshot = files
+    Ok(files
         .into_iter()
         .filter(|file| file.extension().is_some_and(|extension| extension == "snapshot"))
-        .max();
-    let Some(newest_snapshot) = newest_snapshot else { return Ok(()) };
+        .max())
+}
+
+/// Corrupts the last byte of the newest snapshot in a folder.
+pub(crate) fn damage_snapshot(folder: &Path) -> io::Result<()> {
+    let newest_snapshot = newest_snapshot(folder)?
+        .ok_or_else(|| io::Error::other(format!("{} has no snapshot", folder.display())))?;
     let mut bytes = fs::read(&newest_snapshot)?;
     if let Some(last) = bytes.last_mut() {
         *last ^= 0x5a;

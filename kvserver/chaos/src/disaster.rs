@@ -9,17 +9,17 @@ use crate::settle::{AppliedState, read};
 use crate::testbed::Testbed;
 use crate::ticker::{RECOVERY_TIMEOUT, RunError, Ticker};
 use anyhow::{Result, anyhow};
+use kv_cluster::last_entry::best_survivor;
 use kv_cluster::protocol::NodeStatus;
-use kv_cluster::{Cluster, NodeClient, Options};
 use labrpc::context;
 use raftlab_types::{Role, Server as Id};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::time::{Duration, Instant};
 use tracecheck::linear::{Budget, Verdict, check};
 
 /// How long a server from the old cluster tries to rejoin.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(3);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What was observed after the disks were lost.
 pub(crate) struct Disaster {
@@ -72,13 +72,11 @@ impl Disaster {
         let mut ranked_candidates = Vec::new();
         for (slot, status, state) in candidates {
             match testbed.servers[slot].last_entry(&testbed.settings)? {
-                Ok(last_entry) => ranked_candidates.push((last_entry, slot, status, state)),
+                Ok(entry) => ranked_candidates.push(((slot, status, state), Some(entry))),
                 Err(error) => return Ok(Err(error)),
             }
         }
-        let Some((_, survivor, status, state)) =
-            ranked_candidates.into_iter().max_by_key(|(last_entry, ..)| *last_entry)
-        else {
+        let Some((survivor, status, state)) = best_survivor(ranked_candidates) else {
             return Ok(Err(anyhow!("no server has an intact disk")));
         };
         let unapplied_count = status.last_index.saturating_sub(state.0);
@@ -239,25 +237,6 @@ fn min_write_count(keys: &[&String]) -> u64 {
     writes.collect::<BTreeSet<_>>().len() as u64
 }
 
-/// Sends a request to the server in a slot, from the clients' host.
-fn query_server<T: Send>(
-    testbed: &Testbed,
-    slot: usize,
-    call: impl AsyncFnOnce(&NodeClient) -> T + Send,
-) -> io::Result<T> {
-    let address = testbed.network.servers[slot].to_string();
-    let send = || {
-        labrpc::real::run(async {
-            let options = Options { timeout: Duration::from_secs(1), ..Options::default() };
-            call(&Cluster::new(vec![address], options).nodes()[0].1).await
-        })
-    };
-    match testbed.network.host(testbed.servers.len()) {
-        Some(host) => host.run(send),
-        None => send(),
-    }
-}
-
 /// Waits until the server in this slot is the leader, and returns the name of its cluster.
 fn wait_for_leader(
     testbed: &Testbed,
@@ -267,7 +246,7 @@ fn wait_for_leader(
     let start = Instant::now();
     while start.elapsed() < RECOVERY_TIMEOUT {
         ticker.next()?;
-        match query_server(testbed, slot, async |node| node.status(context()).await.ok())? {
+        match testbed.query(slot, QUERY_TIMEOUT, async |node| node.status(context()).await.ok())? {
             Some(status) if status.role == Role::Leader && status.ready => {
                 return Ok(Some(status.cluster));
             }
@@ -286,7 +265,7 @@ fn read_survivor(
 ) -> Result<Result<(NodeStatus, AppliedState)>, RunError> {
     let start = Instant::now();
     loop {
-        let response = query_server(testbed, slot, async |node| {
+        let response = testbed.query(slot, QUERY_TIMEOUT, async |node| {
             let status = node.status(context()).await.map_err(|error| anyhow!("{error}"))?;
             read(node).await.map(|state| (status, state))
         })?;
@@ -313,7 +292,8 @@ fn try_rejoin(
     let start = Instant::now();
     while start.elapsed() < REJOIN_TIMEOUT {
         ticker.next()?;
-        let status = query_server(testbed, slot, async |node| node.status(context()).await.ok())?;
+        let status =
+            testbed.query(slot, QUERY_TIMEOUT, async |node| node.status(context()).await.ok())?;
         if let Some(leader) = status.and_then(|status| status.leader) {
             return Ok((id, Some(format!("it follows {leader}"))));
         }

@@ -61,14 +61,18 @@ pub(crate) fn check_linearizable(
     if let Some(final_data) = final_data {
         append_final_reads(&mut history, final_data);
     }
-    let suffix = if final_data.is_some() { ", including the final read of every key" } else { "" };
+    // Only a final read shows that a write that no client has read still exists.
+    let (conclusion, suffix) = match final_data {
+        Some(_) => ("no acknowledged write was lost: ", ", including the final read of every key"),
+        None => ("", ""),
+    };
     match check(&history, Budget::default()) {
         _ if !history.has_success() => {
             vec![Finding::inconclusive("no operation succeeded, so nothing was tested")]
         }
         Verdict::Linearizable { operations, keys, .. } => vec![Finding::passed(format!(
-            "no acknowledged write was lost: the history of all clients{qualifier} is \
-             linearizable{suffix} ({operations} operations on {keys} keys)"
+            "{conclusion}the history of all clients{qualifier} is linearizable{suffix} \
+             ({operations} operations on {keys} keys)"
         ))],
         Verdict::Violation(explanation) => {
             let missed_writes_finding = missed_writes(&history).map(|(count, first)| {

@@ -4,53 +4,24 @@
 //! - A server bug is proven only by events, never by timing.
 //! - An inconclusive check does not count as passed.
 
-use crate::fault::Kind;
+use crate::fault::{Kind, schedule};
 use crate::finding::{Finding, check_linearizable};
 use crate::recording::OperationTiming;
+use crate::report::{FaultImpact, Report};
 use crate::run::{FinalState, InjectedFault, Plan, RunData};
 use crate::settle::Mismatch;
 use crate::ticker::RECOVERY_TIMEOUT;
 use crate::traces;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// If this process went unscheduled for this long, the machine was too busy for reliable timing
 /// verdicts.
 const MAX_STALL: Duration = Duration::from_secs(2);
 
-/// The impact of one kind of fault on the clients.
-#[derive(Clone, Debug, PartialEq)]
-pub struct FaultImpact {
-    /// How many faults of this kind happened.
-    pub times: usize,
-    /// The longest time without a successful operation, in milliseconds.
-    pub longest_outage_ms: u64,
-}
-
-/// The results of a run.
-#[derive(Debug)]
-pub struct Report {
-    /// The faults that happened.
-    pub faults: Vec<InjectedFault>,
-    /// Number of faults that were skipped, because no server was eligible.
-    pub skipped: usize,
-    /// The start and end of each operation, in nanoseconds since the clients started, and whether
-    /// its result is known.
-    pub timings: Vec<(u64, u64, bool)>,
-    /// Number of operations with an unknown outcome.
-    pub unknown: usize,
-    /// The impact on the clients, by fault kind.
-    pub impact: BTreeMap<String, FaultImpact>,
-    /// For each slot: the current server's name, and the memory use in bytes at the start and at
-    /// the end.
-    pub memory: Vec<(String, u64, u64)>,
-    /// The results of all checks.
-    pub findings: Vec<Finding>,
-}
-
-/// Checks that all servers hold the same data, and became ready again in time.
-fn check_final_state(final_state: &FinalState, longest_stall: Duration) -> Vec<Finding> {
-    let FinalState { final_reads, recovery_time } = final_state;
+/// Checks that all servers hold the same data, and became ready again in time after `event`.
+fn check_final_state(final_state: &FinalState, event: &str) -> Vec<Finding> {
+    let FinalState { final_reads, recovery_time, longest_stall } = final_state;
     let mut findings = Vec::new();
     if let Some(error) = &final_reads.read_error {
         findings.push(Finding::inconclusive(format!(
@@ -70,21 +41,21 @@ fn check_final_state(final_state: &FinalState, longest_stall: Duration) -> Vec<F
             "the servers did not converge on the same log entry in time: {details}"
         )),
     });
-    findings.push(match recovery_time {
+    findings.push(match recovery_time.filter(|time| *time <= RECOVERY_TIMEOUT) {
         Some(time) => Finding::passed(format!(
-            "every server was ready again {:.1} s after the last fault (limit: {} s)",
+            "every server was ready again {:.1} s after {event} (limit: {} s)",
             time.as_secs_f64(),
             RECOVERY_TIMEOUT.as_secs()
         )),
-        None if longest_stall > MAX_STALL => Finding::inconclusive(format!(
-            "the cluster had not recovered {} s after the last fault, but the machine was too busy \
-             for a verdict: this program itself was not scheduled for {:.1} s",
+        None if *longest_stall > MAX_STALL => Finding::inconclusive(format!(
+            "the cluster had not recovered {} s after {event}, but the machine was too busy for a \
+             verdict: this program itself was not scheduled for {:.1} s",
             RECOVERY_TIMEOUT.as_secs(),
             longest_stall.as_secs_f64()
         )),
         None => Finding::TimedOut {
             message: format!(
-                "the cluster had not recovered {} s after the last fault",
+                "the cluster had not recovered {} s after {event}",
                 RECOVERY_TIMEOUT.as_secs()
             ),
         },
@@ -103,20 +74,17 @@ pub(crate) fn judge(plan: &Plan, data: RunData) -> Report {
         None => check_linearizable(&recorded.history, state, ""),
         Some(disaster) => disaster.judge(&recorded, state),
     };
+    let last_event =
+        if disaster.is_some() { "the restart from a survivor" } else { "the last fault" };
     match &final_state {
-        Ok(final_state) => findings.extend(check_final_state(final_state, data.longest_stall)),
+        Ok(final_state) => findings.extend(check_final_state(final_state, last_event)),
         Err(error) => {
             findings.push(Finding::failed(format!("cannot recover the cluster: {error:#}"), ""))
         }
     }
-    if disaster.is_none() && plan.faults.contains(&Kind::LostMajority) {
-        findings.push(Finding::inconclusive(
-            "the lost-majority fault was skipped because a server had not yet recovered from an \
-             earlier fault",
-        ));
-    }
+    findings.extend(check_faults(plan, &injected_faults));
     findings.push(match failures.first() {
-        None => Finding::passed("no server failed"),
+        None => Finding::passed("no server stopped unexpectedly"),
         Some(first) => {
             Finding::failed(format!("a server failed: {first}"), failures[1..].join("\n"))
         }
@@ -142,6 +110,35 @@ pub(crate) fn judge(plan: &Plan, data: RunData) -> Report {
         memory: data.memory,
         findings,
     }
+}
+
+/// Returns a finding for each fault that the run needs, but that has not happened.
+fn check_faults(plan: &Plan, injected_faults: &[InjectedFault]) -> Vec<Finding> {
+    if !plan.needs_every_fault && !injected_faults.is_empty() {
+        return Vec::new();
+    }
+    let mut missing: BTreeSet<Kind> = plan.faults.iter().copied().collect();
+    missing.retain(|kind| injected_faults.iter().all(|fault| fault.kind != *kind));
+
+    let is_planned = |kind: Kind, time: Duration| {
+        schedule(plan.seed, time, plan.servers, &plan.faults).iter().any(|fault| fault.kind == kind)
+    };
+    let explain = |kind: Kind| {
+        if is_planned(kind, plan.time) {
+            return "the cluster was not ready for it when it was due. Try another --seed, or fewer \
+                    kinds of faults".to_owned();
+        }
+        // Every schedule begins with one fault of each kind, so some duration has them all.
+        let mut seconds = plan.time.as_secs();
+        while !plan.faults.iter().all(|kind| is_planned(*kind, Duration::from_secs(seconds))) {
+            seconds += 1;
+        }
+        format!("the run is too short for it. Use --for {seconds}s")
+    };
+    let to_finding = |kind| {
+        Finding::inconclusive(format!("the fault `{kind}` did not happen: {}", explain(kind)))
+    };
+    missing.into_iter().map(to_finding).collect()
 }
 
 /// Checks the traces against the rules.
@@ -190,10 +187,12 @@ fn measure_impact(
     let mut successes: Vec<u64> =
         timings.iter().filter(|(_, _, succeeded)| *succeeded).map(|(_, to, _)| *to).collect();
     successes.sort_unstable();
+    let end_of_run = timings.iter().map(|(_, to, _)| *to).max().unwrap_or(0);
+
     let mut impact: BTreeMap<String, FaultImpact> = BTreeMap::new();
     for (index, fault) in injected_faults.iter().enumerate() {
         let next = injected_faults.get(index + 1).map_or(Duration::MAX, |next| next.from);
-        let from = fault.from.as_nanos() as u64;
+        let [from, to] = [fault.from, fault.to].map(|time| time.as_nanos() as u64);
         let until = (fault.to + GRACE_PERIOD).min(next.max(fault.to)).as_nanos() as u64;
         let first = successes.partition_point(|at| *at <= from);
         let mut last_success = from;
@@ -206,103 +205,21 @@ fn measure_impact(
                 break;
             }
         }
-        let impact = impact
-            .entry(fault.kind.to_string())
-            .or_insert(FaultImpact { times: 0, longest_outage_ms: 0 });
+
+        // So does one that no success has ended.
+        let end = end_of_run.max(to);
+        let is_unfinished = last_success < until && last_success < end;
+        if is_unfinished {
+            longest_outage = longest_outage.max(end - last_success);
+        }
+
+        let impact = impact.entry(fault.kind.to_string()).or_default();
         impact.times += 1;
         impact.longest_outage_ms = impact.longest_outage_ms.max(longest_outage / 1_000_000);
+        impact.is_unfinished |= is_unfinished;
     }
     impact
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::recording::ClientLog;
-    use crate::settle::FinalReads;
-    use tracecheck::linear::History;
-    use tracecheck::schema::{KvCall, KvOutcome};
-
-    /// Returns a run in which a client writes `a` to key `k`, and every server ends up holding
-    /// `value`.
-    fn sample_run(value: &str) -> RunData {
-        let mut history = History::new();
-        let put = KvCall::Put { key: "k".to_owned(), value: "a".to_owned() };
-        history
-            .invoke(1, 1, &put, 2)
-            .and_then(|()| history.complete(1, 1, &KvOutcome::Done {}, 3))
-            .expect("a history");
-        RunData {
-            recorded: ClientLog { history, timings: vec![], unknown: 0 },
-            final_state: Ok(FinalState {
-                final_reads: FinalReads {
-                    store: None,
-                    read_error: None,
-                    state: Ok((7, BTreeMap::from([("k".to_owned(), value.to_owned())]))),
-                },
-                recovery_time: Some(Duration::ZERO),
-            }),
-            disaster: None,
-            injected_faults: vec![],
-            skipped: 0,
-            failures: vec![],
-            slow_shutdowns: vec![],
-            longest_stall: Duration::ZERO,
-            memory: vec![],
-            header: traces::header("test", 3, 3),
-        }
-    }
-
-    #[test]
-    fn lost_acknowledged_writes_are_reported() {
-        let plan = Plan {
-            seed: 0,
-            time: Duration::ZERO,
-            servers: 3,
-            clients: 1,
-            rate: 1,
-            faults: vec![],
-            hosts: false,
-            folder: "nowhere".into(),
-            program: "nothing".into(),
-            traced: false,
-        };
-        let intact_report = judge(&plan, sample_run("a"));
-        assert!(
-            intact_report.findings.iter().all(|finding| matches!(finding, Finding::Passed { .. })),
-            "{intact_report:?}"
-        );
-        let lossy_report = judge(&plan, sample_run(""));
-        let [
-            Finding::Failed { message: missed_message, .. },
-            Finding::Failed { message, proof },
-            ..,
-        ] = &lossy_report.findings[..]
-        else {
-            panic!("{lossy_report:?}")
-        };
-        assert!(missed_message.contains("missed acknowledged writes"), "{missed_message}");
-        assert!(
-            message.contains("not linearizable") && proof.contains("put"),
-            "{message}\n{proof}"
-        );
-    }
-
-    #[test]
-    fn outages_are_attributed_to_the_active_fault() {
-        let seconds = |at: f64| Duration::from_secs_f64(at);
-        let fault = |kind, from, to| InjectedFault {
-            kind,
-            text: String::new(),
-            from: seconds(from),
-            to: seconds(to),
-        };
-        let injected_faults = [fault(Kind::Kill, 1.0, 2.0), fault(Kind::Cut, 5.0, 6.0)];
-        let success = |at: f64| (0, seconds(at).as_nanos() as u64, true);
-        let timings =
-            [success(0.5), success(1.2), success(1.9), success(2.1), success(5.1), success(6.9)];
-        let impact = measure_impact(&injected_faults, &timings);
-        assert_eq!(impact["kill"].longest_outage_ms, 3000);
-        assert_eq!(impact["cut"].longest_outage_ms, 1800);
-    }
-}
+mod tests;

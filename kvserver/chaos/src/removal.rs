@@ -24,6 +24,7 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct TemporaryRemoval {
     rejoin_requested: Arc<AtomicBool>,
     abandoned: Arc<AtomicBool>,
+    removed: Arc<AtomicBool>,
     administrator: JoinHandle<()>,
 }
 
@@ -37,6 +38,8 @@ impl TemporaryRemoval {
     ) -> io::Result<TemporaryRemoval> {
         let rejoin_requested = Arc::<AtomicBool>::default();
         let abandoned = Arc::<AtomicBool>::default();
+        let removed = Arc::<AtomicBool>::default();
+        let removed_flag = removed.clone();
         let rejoin_flag = rejoin_requested.clone();
         let abandon_flag = abandoned.clone();
         let addresses: Vec<String> = servers.iter().map(SocketAddr::to_string).collect();
@@ -55,15 +58,21 @@ impl TemporaryRemoval {
                         server,
                         &rejoin_flag,
                         &abandon_flag,
+                        &removed_flag,
                     ));
                 }
             })?;
-        Ok(TemporaryRemoval { rejoin_requested, abandoned, administrator })
+        Ok(TemporaryRemoval { rejoin_requested, abandoned, removed, administrator })
     }
 
     /// Returns whether the thread has finished.
     pub(crate) fn is_finished(&self) -> bool {
         self.administrator.is_finished()
+    }
+
+    /// Returns whether the cluster has confirmed the removal.
+    pub(crate) fn has_removed(&self) -> bool {
+        self.removed.load(Ordering::Relaxed)
     }
 
     /// Requests that the server be added back.
@@ -84,15 +93,15 @@ async fn remove_and_rejoin(
     server: Server,
     rejoin_requested: &AtomicBool,
     abandoned: &AtomicBool,
+    removed: &AtomicBool,
 ) {
     let succeeded = |response| matches!(response, Ok(Ok::<(), NodeError>(())));
     let should_rejoin = || rejoin_requested.load(Ordering::Relaxed);
-    while !should_rejoin()
-        && !succeeded(cluster.request(async |node| node.leave(context(), server).await).await)
-    {
-        tokio::time::sleep(RETRY_DELAY).await;
-    }
     while !should_rejoin() {
+        if !removed.load(Ordering::Relaxed) {
+            let response = cluster.request(async |node| node.leave(context(), server).await).await;
+            removed.store(succeeded(response), Ordering::Relaxed);
+        }
         tokio::time::sleep(RETRY_DELAY).await;
     }
     let deadline = Instant::now() + REJOIN_TIMEOUT;

@@ -10,6 +10,7 @@ use crate::fault::{Kind, PlannedFault, cool_down, schedule};
 use crate::network::Network;
 use crate::phase::Phase;
 use crate::recording::ClientLog;
+use crate::removal::TemporaryRemoval;
 use crate::servers::{Clock, Server, SharedSettings, disk, last_errors};
 use crate::settle::FinalReads;
 use crate::testbed::Testbed;
@@ -42,6 +43,8 @@ pub struct Plan {
     pub rate: u32,
     /// The kinds of faults to inject.
     pub faults: Vec<Kind>,
+    /// Whether each of these kinds must happen for the run to pass. Otherwise any one is enough.
+    pub needs_every_fault: bool,
     /// Whether each server has its own host, so that faults affect packets. Otherwise they affect
     /// the traffic relayed between ports.
     pub hosts: bool,
@@ -66,6 +69,17 @@ pub struct InjectedFault {
     pub to: Duration,
 }
 
+/// The memory use of the servers in one slot, in bytes. It is `None` if no server was running.
+#[derive(Clone, Debug)]
+pub struct MemoryUse {
+    /// The name of the last server in the slot.
+    pub server: String,
+    /// The use when the clients started.
+    pub initial: Option<u64>,
+    /// The lowest use after the last fault.
+    pub at_end: Option<u64>,
+}
+
 /// The data collected during a run, ready to be checked.
 pub(crate) struct RunData {
     /// What the clients observed, up to the moment when a majority lost its disks, if that
@@ -76,18 +90,14 @@ pub(crate) struct RunData {
     /// What was observed after a majority had lost its disks.
     pub(crate) disaster: Option<Disaster>,
     pub(crate) injected_faults: Vec<InjectedFault>,
-    /// Number of faults skipped because no server was eligible.
+    /// Number of planned faults that did not happen.
     pub(crate) skipped: usize,
     /// Server failures, one sentence each.
     pub(crate) failures: Vec<String>,
     /// Servers that did not stop in time, one sentence each.
     pub(crate) slow_shutdowns: Vec<String>,
-    /// The longest this process went without being scheduled. A machine that busy delays the
-    /// servers as well.
-    pub(crate) longest_stall: Duration,
-    /// For each slot: the name of the last server to occupy it, its initial memory usage, and its
-    /// lowest memory usage near the end of the run, in bytes.
-    pub(crate) memory: Vec<(String, u64, u64)>,
+    /// The memory use in each slot.
+    pub(crate) memory: Vec<MemoryUse>,
     pub(crate) header: Header,
 }
 
@@ -96,6 +106,9 @@ pub(crate) struct FinalState {
     pub(crate) final_reads: FinalReads,
     /// How long it took until every server was ready again; `None` if that did not happen in time.
     pub(crate) recovery_time: Option<Duration>,
+    /// The longest this process went without being scheduled meanwhile. A machine that busy delays
+    /// the servers as well.
+    pub(crate) longest_stall: Duration,
 }
 
 /// Timeout for the servers to start.
@@ -191,13 +204,12 @@ pub(crate) fn run(
 
     let schedule_start = Instant::now();
     clients.phase.send_replace(Phase::Work);
-    let initial_memory: Vec<u64> =
-        testbed.servers.iter().map(|server| server.memory().unwrap_or(0)).collect();
+    let initial_memory: Vec<_> = testbed.servers.iter().map(Server::memory).collect();
     let planned = schedule(plan.seed, plan.time, plan.servers, &plan.faults);
-    let (injected_faults, skipped) =
+    let (mut injected_faults, mut skipped) =
         run_schedule(&mut testbed, &planned, schedule_start, &mut ticker, &mut on_fault)?;
 
-    let mut min_memory = initial_memory.clone();
+    let mut min_memory = vec![None; initial_memory.len()];
     let (mut recorded, final_state, mut disaster) = match testbed.majority_lost_at {
         None => {
             let deadline = schedule_start + plan.time;
@@ -243,17 +255,23 @@ pub(crate) fn run(
         log.move_origin(schedule_start - started_at);
     }
     let memory = initial_memory.into_iter().zip(min_memory).zip(testbed.names());
-    let memory = memory.map(|((initial, min), name)| (name, initial, min)).collect();
+    let memory =
+        memory.map(|((initial, at_end), server)| MemoryUse { server, initial, at_end }).collect();
+    // A removal depends on the cluster, so only now is it known whether it has happened.
+    let begun_count = injected_faults.len();
+    injected_faults
+        .retain(|number, _| testbed.removals.get(number).is_none_or(TemporaryRemoval::has_removed));
+    skipped += begun_count - injected_faults.len();
+
     let slow_shutdowns = testbed.shut_down_all()?;
     Ok(RunData {
         recorded,
         final_state,
         disaster,
-        injected_faults,
+        injected_faults: injected_faults.into_values().collect(),
         skipped,
         failures: testbed.failures,
         slow_shutdowns,
-        longest_stall: ticker.longest_stall,
         memory,
         header,
     })
@@ -322,8 +340,9 @@ fn wait_until_ready(
         }
         if started_at.elapsed() > START_TIMEOUT {
             return Err(RunError::Failed(format!(
-                "the servers were not ready after {} s; the machine may be too busy",
-                START_TIMEOUT.as_secs()
+                "the servers were not ready after {} s. See their logs in {}",
+                START_TIMEOUT.as_secs(),
+                testbed.settings.folder.display()
             )));
         }
     }
@@ -337,15 +356,15 @@ fn wait_for_recovery(
     testbed: &mut Testbed,
     ticker: &mut Ticker<'_>,
     deadline: Instant,
-    min_memory: &mut [u64],
+    min_memory: &mut [Option<u64>],
 ) -> Result<(ClientLog, FinalState), RunError> {
     let healed_at = Instant::now();
     let mut recovery_time = None;
-    min_memory.fill(u64::MAX);
+    let mut longest_stall = Duration::ZERO;
     while Instant::now() < deadline
         || (recovery_time.is_none() && healed_at.elapsed() < RECOVERY_TIMEOUT)
     {
-        ticker.next()?;
+        longest_stall = longest_stall.max(ticker.next()?);
         testbed.supervise(u64::MAX)?;
         if recovery_time.is_none()
             && testbed.has_full_membership()
@@ -356,27 +375,27 @@ fn wait_for_recovery(
         // A server may briefly need far more memory, for example for a snapshot. That is not a
         // leak.
         for (min_memory, server) in min_memory.iter_mut().zip(&testbed.servers) {
-            *min_memory = server.memory().unwrap_or(*min_memory).min(*min_memory);
+            *min_memory = server.memory().into_iter().chain(*min_memory).min();
         }
     }
     let (recorded, final_reads) = clients.end(Phase::End, testbed, ticker)?;
     let final_reads =
         final_reads.ok_or_else(|| io::Error::other("the servers' data was not read"))?;
-    Ok((recorded, FinalState { final_reads, recovery_time }))
+    Ok((recorded, FinalState { final_reads, recovery_time, longest_stall }))
 }
 
-/// Executes the schedule. Returns the injected faults and the number of faults skipped.
+/// Executes the schedule. Returns the injected faults by their numbers, which are in the order of
+/// their starts, and the number of faults skipped.
 fn run_schedule(
     testbed: &mut Testbed,
     planned: &[PlannedFault],
     schedule_start: Instant,
     ticker: &mut Ticker<'_>,
     on_fault: &mut impl FnMut(Duration, &str, u64),
-) -> Result<(Vec<InjectedFault>, usize), RunError> {
-    let mut injected_faults = Vec::new();
+) -> Result<(BTreeMap<usize, InjectedFault>, usize), RunError> {
+    let mut injected_faults = BTreeMap::new();
     let mut skipped = 0;
     let mut next = 0;
-    let mut start_times: Vec<(usize, Duration)> = Vec::new();
     while next < planned.len() || !testbed.active.is_empty() {
         ticker.next()?;
         let now = schedule_start.elapsed();
@@ -386,23 +405,17 @@ fn run_schedule(
             testbed.active.iter().filter(|active| active.planned.ends_ms() <= now_ms).cloned();
         for active in expired.collect::<Vec<_>>() {
             testbed.end(active.number)?;
-            let from = start_times
-                .iter()
-                .find(|(number, _)| *number == active.number)
-                .map_or(now, |(_, from)| *from);
-            injected_faults.push(InjectedFault {
+            let fault = InjectedFault {
                 kind: active.planned.kind,
                 text: active.text,
-                from,
+                from: Duration::from_millis(active.planned.at_ms),
                 to: schedule_start.elapsed(),
-            });
+            };
+            injected_faults.insert(active.number, fault);
         }
         while let Some(fault) = planned.get(next).filter(|fault| fault.at_ms <= now_ms) {
             match testbed.begin(next, PlannedFault { at_ms: now_ms, ..*fault })? {
-                Some(active) => {
-                    on_fault(now, &active.text, fault.duration_ms);
-                    start_times.push((next, now));
-                }
+                Some(active) => on_fault(now, &active.text, fault.duration_ms),
                 // The last fault waits until every server is back.
                 None if fault.kind == Kind::LostMajority
                     && now_ms < fault.at_ms + LAST_FAULT_TIMEOUT_MS =>
@@ -414,6 +427,5 @@ fn run_schedule(
             next += 1;
         }
     }
-    injected_faults.sort_by_key(|fault| fault.from);
     Ok((injected_faults, skipped))
 }

@@ -6,7 +6,7 @@
 //! - A disk is lost only while every server is a voter, so the affected servers are a minority.
 
 use crate::clients::{ClusterStatus, lock};
-use crate::copies::{damage_snapshot, empty, remove};
+use crate::copies::{damage_snapshot, empty, newest_snapshot, remove};
 use crate::disks::{DiskThrottle, SmallDisk};
 use crate::fault::{Kind, PlannedFault, ROLLING_STEP_MS, Target};
 use crate::loss::{Action, DiskLoss};
@@ -16,11 +16,16 @@ use crate::removal::TemporaryRemoval;
 use crate::servers::{
     Clock, Server, SharedSettings, Shutdown, is_late_exit_after_full_disk, last_errors,
 };
+use kv_cluster::{Cluster, NodeClient, Options};
+use labrpc::context;
 use raftlab_types::Server as Id;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// How long to wait for a snapshot that is to be damaged.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A fault in progress.
 #[derive(Clone, Debug)]
@@ -34,8 +39,8 @@ pub(crate) struct ActiveFault {
     affects_all: bool,
     /// A description of the fault.
     pub(crate) text: String,
-    /// The server whose turn it is in a rolling restart.
-    restarting_server: Option<usize>,
+    /// The number of servers that have had their turn in a rolling restart.
+    restarted_count: usize,
     /// The disk loss, including what happens to the other servers in the meantime.
     loss: DiskLoss,
     /// The number of completed steps.
@@ -125,6 +130,9 @@ impl Testbed {
             _ => Some(preferred_slot),
         };
         let Some(victim) = victim else { return Ok(None) };
+        if planned.kind == Kind::DamagedSnapshot && !self.ensure_snapshot(victim)? {
+            return Ok(None);
+        }
         // Occasionally simulate a power failure on all servers.
         let affects_all = planned.kind == Kind::Kill
             && planned.draw.is_multiple_of(5)
@@ -153,12 +161,43 @@ impl Testbed {
             victim,
             affects_all,
             text,
-            restarting_server: None,
+            restarted_count: 0,
             loss,
             steps_done: 0,
         };
         self.active.push(active);
         Ok(self.active.last())
+    }
+
+    /// Asks a server for a snapshot if it has none yet. Returns whether it has one now.
+    fn ensure_snapshot(&self, slot: usize) -> io::Result<bool> {
+        let server = &self.servers[slot];
+        let data = server.disk(&self.settings).join(server.name());
+        if newest_snapshot(&data)?.is_none() {
+            // The directory shows whether this has worked.
+            self.query(slot, SNAPSHOT_TIMEOUT, async |node| drop(node.snapshot(context()).await))?;
+        }
+        Ok(newest_snapshot(&data)?.is_some())
+    }
+
+    /// Sends a request to the server in a slot, from the clients' host.
+    pub(crate) fn query<T: Send>(
+        &self,
+        slot: usize,
+        timeout: Duration,
+        call: impl AsyncFnOnce(&NodeClient) -> T + Send,
+    ) -> io::Result<T> {
+        let address = self.network.servers[slot].to_string();
+        let send = || {
+            labrpc::real::run(async {
+                let options = Options { timeout, ..Options::default() };
+                call(&Cluster::new(vec![address], options).nodes()[0].1).await
+            })
+        };
+        match self.network.host(self.servers.len()) {
+            Some(host) => host.run(send),
+            None => send(),
+        }
     }
 
     /// Returns the servers' current names.
@@ -357,9 +396,10 @@ impl Testbed {
         }
         for active in self.active.iter_mut().filter(|active| active.planned.kind == Kind::Rolling) {
             let turn = (now_ms.saturating_sub(active.planned.at_ms) / ROLLING_STEP_MS) as usize;
-            if turn < self.servers.len() && active.restarting_server != Some(turn) {
-                active.restarting_server = Some(turn);
-                self.servers[turn].request_stop();
+            // Leave out no server, even if this call is late.
+            while active.restarted_count < self.servers.len().min(turn + 1) {
+                self.servers[active.restarted_count].request_stop();
+                active.restarted_count += 1;
             }
         }
         for (number, server) in self.servers.iter_mut().enumerate() {

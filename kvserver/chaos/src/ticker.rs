@@ -28,20 +28,21 @@ impl From<io::Error> for RunError {
 /// Paces the main loop, and measures how long this process goes unscheduled.
 pub(crate) struct Ticker<'a> {
     interrupted: &'a AtomicBool,
-    last_tick: Instant,
-    pub(crate) longest_stall: Duration,
 }
 
 impl Ticker<'_> {
     pub(crate) fn new(interrupted: &AtomicBool) -> Ticker<'_> {
-        Ticker { interrupted, last_tick: Instant::now(), longest_stall: Duration::ZERO }
+        Ticker { interrupted }
     }
 
-    pub(crate) fn next(&mut self) -> Result<(), RunError> {
+    /// Waits for the next tick, and returns how late it is. The time between two calls says nothing
+    /// about the machine, because the caller may have waited for a server.
+    pub(crate) fn next(&mut self) -> Result<Duration, RunError> {
+        let start = Instant::now();
         thread::sleep(TICK_INTERVAL);
-        self.longest_stall =
-            self.longest_stall.max(self.last_tick.elapsed().saturating_sub(TICK_INTERVAL));
-        self.last_tick = Instant::now();
-        if self.interrupted.load(Ordering::Relaxed) { Err(RunError::Interrupted) } else { Ok(()) }
+        if self.interrupted.load(Ordering::Relaxed) {
+            return Err(RunError::Interrupted);
+        }
+        Ok(start.elapsed().saturating_sub(TICK_INTERVAL))
     }
 }

@@ -36,6 +36,7 @@ fn run(seed: u64, time: Duration, faults: &[Kind]) {
         clients: 5,
         rate: 100,
         faults: faults.to_vec(),
+        needs_every_fault: true,
         hosts: use_hosts,
         folder: folder.path().to_owned(),
         program: KVSERVER.clone(),
