@@ -4,6 +4,7 @@ use crate::error::{StartError, failed_to};
 use crate::lifecycle;
 use crate::lifecycle::recover::{RecoveryReport, open};
 use crate::peers::address_book::ADDRESSES_FILE;
+use crate::peers::disks;
 use crate::settings::Settings;
 use crate::storage::cluster_files::{read_cluster, write_cluster};
 use crate::storage::directory::{DataDir, access_error};
@@ -42,10 +43,16 @@ pub fn create_cluster_early(settings: &Settings) -> Result<(), StartError> {
         .map_err(failed_to("store the new cluster's information"))
 }
 
-/// Whether the data directory has the addresses of several servers.
+/// Whether the data directory has a record of other servers. A damaged file counts as one.
 pub fn knows_other_servers(settings: &Settings) -> bool {
-    let addresses = fs::read_to_string(settings.data.join(ADDRESSES_FILE));
-    addresses.is_ok_and(|text| text.trim().lines().count() > 1)
+    let dir = DataDir::real(&settings.data);
+    // A server that has always been alone has stored its own address, and nobody's disk.
+    [(ADDRESSES_FILE, 1), (disks::FILE, 0)].into_iter().any(|(name, lines_if_alone)| {
+        match dir.read_lines(name) {
+            Ok(text) => text.is_some_and(|text| text.trim().lines().count() != lines_if_alone),
+            Err(_) => dir.exists(name),
+        }
+    })
 }
 
 /// Returns the files in [`Settings::member_file_folders`] that show this server as a member.

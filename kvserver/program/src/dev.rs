@@ -154,19 +154,24 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
 
 /// Checks that an existing cluster has as many servers as the options ask for.
 fn check_server_count(options: &Options, servers_file: &Path) -> Result<(), Failure> {
-    let Ok(addresses) = fs::read_to_string(servers_file) else { return Ok(()) };
-    let previous_count = addresses.lines().count();
+    // A damaged file does not tell the number.
+    let addresses = fs::read_to_string(servers_file).ok().filter(|text| text.ends_with('\n'));
+    let previous_count = addresses.map(|addresses| addresses.lines().count());
 
     // A server that manages its certificates writes the same file. `dev` would serve its data
     // without TLS, while `kv` would still use the certificates.
-    if previous_count == 1 && options.data.join("tls").join(IDENTITY_FILE).exists() {
+    if previous_count.is_none_or(|count| count == 1)
+        && options.data.join("tls").join(IDENTITY_FILE).exists()
+    {
         return Err(Failure::usage(format!(
             "{} belongs to a server that manages its own certificates. Start it with `kvserver \
              run`, or choose another directory with --data",
             options.data.display()
         )));
     }
-    if previous_count != usize::from(options.servers) {
+    if let Some(previous_count) = previous_count
+        && previous_count != usize::from(options.servers)
+    {
         return Err(Failure::usage(format!(
             "{} contains a cluster that was created with --servers {previous_count}. Use the same \
              number, or choose another directory with --data",

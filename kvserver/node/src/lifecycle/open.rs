@@ -4,9 +4,11 @@ use crate::error::{StartError, failed_to};
 use crate::membership::join;
 use crate::peers::address_book::{AddressBook, InitialCluster};
 use crate::settings::{Service, Settings};
-use crate::storage::cluster_files::{StoredCluster, read_cluster, require_snapshot, write_cluster};
+use crate::storage::cluster_files::{
+    StoredCluster, has_started, read_cluster, require_snapshot, write_cluster,
+};
 use crate::storage::directory::DataDir;
-use crate::storage::disk_machine::LoadedSnapshot;
+use crate::storage::disk_machine::{DiskMachine, LoadedSnapshot};
 use crate::storage::meter::Meter;
 use crate::storage::origin;
 use crate::storage::replay::{RaftStorage, replay_committed};
@@ -93,14 +95,18 @@ pub(super) async fn open(
     let (storage, snapshot) =
         replay_committed(wal.clone(), (saved, entries), settings, Meter::new(metrics))
             .map_err(failed_to("read the snapshot and the log"))?;
-    let has_migrated =
-        storage.migration_index.get().is_some_and(|index| index <= wal.committed_at_open());
 
-    // Determine the service, and switch to the store if the cluster has migrated.
+    // Determine the service, and switch to the store if the cluster has migrated. The data decides
+    // that, because a file `members` that has lost its second line also stands for the lab service.
+    let has_store_data = || {
+        storage.migration_index.get().is_some_and(|index| index <= wal.committed_at_open())
+            || matches!(snapshot, Some(LoadedSnapshot { machine: DiskMachine::Store(_), .. }))
+            || storage.began_as_store()
+    };
     let new_service = new_cluster.as_ref().map(|cluster| cluster.service);
     let known_service = stored_cluster.as_ref().map(|cluster| cluster.service).or(new_service);
     let mut service = Service::choose(settings.service, known_service, peer_service);
-    if service == Service::Lab && (peer_service == Some(Service::Store) || has_migrated) {
+    if service == Service::Lab && (peer_service == Some(Service::Store) || has_store_data()) {
         service = Service::Store;
         tracing::info!(
             "migrating to the store; earlier versions will not be able to use this data directory"
@@ -120,7 +126,7 @@ pub(super) async fn open(
 }
 
 fn has_lost_log(dir: &DataDir, stored: Option<&StoredCluster>) -> Result<bool, StartError> {
-    let had_log = origin::has_started(dir) || (stored.is_some() && !dir.exists(CREATING_FILE));
+    let had_log = has_started(dir) || (stored.is_some() && !dir.exists(CREATING_FILE));
     Ok(had_log && raft_wal::incarnation(&*dir.folder)? == 0)
 }
 
@@ -157,9 +163,15 @@ pub(crate) fn would_create_cluster(dir: &DataDir, settings: &Settings) -> Result
     if !settings.join.is_empty() || settings.members.len() > 1 {
         return Ok(false);
     }
+    if !has_log {
+        return Ok(true);
+    }
 
-    // A failed attempt to join leaves an empty log. `open` refuses one that has entries.
-    Ok(!has_log || dir.open_log(settings)?.last_index() == 0)
+    // A failed attempt to join leaves an empty log. `open` refuses one that has entries. Only look
+    // at the log: opening it writes to the directory, which `kvserver check` must not do.
+    let log = raft_wal::inspect(&settings.data)?;
+    let has_entries = log.segments.iter().any(|segment| segment.entries.is_some());
+    Ok(log.damage.is_none() && log.snapshots.is_empty() && !has_entries)
 }
 
 /// Whether a server with an empty log has yet to join, although it has stored a cluster. It may

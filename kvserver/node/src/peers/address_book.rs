@@ -218,6 +218,9 @@ impl AddressBook {
 
         // Determine the stage in which this server starts.
         let outdated_reason = dir.read(OUTDATED_FILE)?;
+        if outdated_reason.as_ref().is_some_and(|reason| reason.trim().is_empty()) {
+            return Err(dir.invalid_line_error(OUTDATED_FILE, ""));
+        }
         let (initial_members, stage) = match known_members {
             Some(members) if is_unused && !members.contains(&me) => (members, Stage::Joining),
             Some(members) if outdated_reason.is_some() => (members, Stage::Excluded),
@@ -230,7 +233,8 @@ impl AddressBook {
         }
 
         // Determine the internal name, if the cluster was restored or recovered.
-        let cluster = match (new_name.cloned().or(dir.read(NAME_FILE)?), stored_backup(dir)?) {
+        let cluster = match (new_name.cloned().or(dir.read_lines(NAME_FILE)?), stored_backup(dir)?)
+        {
             (Some(name), _) => name.trim_end().to_owned(),
             (None, Some(digest)) => Lineage::Backup { digest }.new_name(settings),
             (None, None) => Lineage::Original.new_name(settings),
@@ -531,7 +535,7 @@ async fn is_same_address(first: &str, second: &str) -> bool {
 
 /// Reads the stored addresses; none if the file does not exist.
 fn read_addresses(dir: &DataDir) -> io::Result<BTreeMap<Server, ServerAddresses>> {
-    let text = dir.read(ADDRESSES_FILE)?.unwrap_or_default();
+    let text = dir.read_lines(ADDRESSES_FILE)?.unwrap_or_default();
     text.lines()
         .filter(|line| !line.trim().is_empty())
         .map(|line| parse_entry(line).ok_or_else(|| dir.invalid_line_error(ADDRESSES_FILE, line)))

@@ -23,7 +23,7 @@ impl Admission {
         let disk = match self.disks.all(book.me()).get(first_member) {
             Some(identity) => identity.disk,
             None => {
-                let Ok(Some(text)) = book.dir.read(FIRST_DISK_FILE) else { return None };
+                let Ok(Some(text)) = book.dir.read_lines(FIRST_DISK_FILE) else { return None };
                 u64::from_str_radix(text.trim_end(), 16).ok()?
             }
         };

@@ -21,7 +21,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-const FILE: &str = "disks";
+pub(crate) const FILE: &str = "disks";
 /// Stands for an unknown address in the file.
 const NO_ADDRESS: &str = "-";
 /// The interval at which the file is updated if only log indexes have advanced.
@@ -72,7 +72,7 @@ impl Disks {
         identity: ServerIdentity,
         history: DiskHistory,
     ) -> io::Result<Disks> {
-        let text = dir.read(FILE)?.unwrap_or_default();
+        let text = dir.read_lines(FILE)?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
         let known = lines
             .map(|line| parse_line(line).ok_or_else(|| dir.invalid_line_error(FILE, line)))

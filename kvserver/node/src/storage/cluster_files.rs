@@ -57,6 +57,19 @@ const MEMBERS_FILE: &str = "members";
 /// The file that stores the internal name of a recovered cluster.
 pub(crate) const NAME_FILE: &str = "recovered";
 
+/// The files that a server writes only after it has created its log. The first five have the
+/// servers' addresses and disks, the directory's own history, and the members' keys and capabilities.
+const STATE_FILES: [&str; 8] = [
+    "places",
+    "disks",
+    "origin",
+    "roster",
+    "profiles",
+    OUTDATED_FILE,
+    JOINING_FILE,
+    FIRST_DISK_FILE,
+];
+
 /// What the file `members` says about a cluster.
 pub(crate) struct StoredCluster {
     pub(crate) initial_members: Vec<Server>,
@@ -102,11 +115,14 @@ pub(crate) fn read_marked_cluster(
 /// Parses the file `members`: a line with the members, such as `s1, s2, s3`, and optionally a line
 /// whose first word is the service. Without that line, the service is `lab`.
 fn parse_cluster(text: &str) -> Option<StoredCluster> {
-    let (names, service_line) = text.trim_end().split_once('\n').unwrap_or((text, "lab"));
+    // The first line must be complete, or `s1, s2, s3` could become a cluster of one. Operators may
+    // have written the second one by hand, without a line break.
+    let (names, service_line) = text.split_once('\n')?;
+    let service = service_line.split_whitespace().next().unwrap_or("lab");
     let members = names.split(',').map(|name| name.trim().parse().ok());
     Some(StoredCluster {
         initial_members: members.collect::<Option<_>>()?,
-        service: service_line.split_whitespace().next()?.parse().ok()?,
+        service: service.parse().ok()?,
     })
 }
 
@@ -136,19 +152,12 @@ pub(crate) fn write_cluster(
 
 /// Removes all information about the previous cluster from a data directory.
 pub(crate) fn clear(dir: &DataDir) -> io::Result<()> {
-    // The first five files have the servers' addresses and disks, the directory's own history,
-    // and the members' keys and capabilities.
-    let names = [
-        "places",
-        "disks",
-        "origin",
-        "roster",
-        "profiles",
-        OUTDATED_FILE,
-        JOINING_FILE,
-        FIRST_DISK_FILE,
-    ];
-    names.into_iter().try_for_each(|name| dir.remove(name))
+    STATE_FILES.into_iter().try_for_each(|name| dir.remove(name))
+}
+
+/// Whether any file, intact or not, shows that a server has had a log in this directory.
+pub(crate) fn has_started(dir: &DataDir) -> bool {
+    STATE_FILES.into_iter().chain([NAME_FILE]).any(|name| dir.exists(name))
 }
 
 /// Formats a list of servers for messages.

@@ -53,8 +53,21 @@ impl DataDir {
     /// Returns the text of a small file, or `None` if it does not exist.
     pub(crate) fn read(&self, name: &str) -> io::Result<Option<String>> {
         let Some(file) = ignore_not_found(self.folder.open(name))? else { return Ok(None) };
-        let text = String::from_utf8(file.read_at(0, u64::MAX)?);
-        text.map(Some).map_err(|_| self.damage_error(name, "is not text"))
+        match String::from_utf8(file.read_at(0, u64::MAX)?) {
+            Ok(text) if !text.contains('\0') => Ok(Some(text)),
+            _ => Err(self.damage_error(name, "is not text")),
+        }
+    }
+
+    /// Like [`read`](Self::read), for a file that consists of whole lines. The beginning of a name
+    /// or a number would otherwise pass for another one.
+    pub(crate) fn read_lines(&self, name: &str) -> io::Result<Option<String>> {
+        match self.read(name)? {
+            Some(text) if !text.is_empty() && !text.ends_with('\n') => {
+                Err(self.damage_error(name, "is truncated: its last line has no line break"))
+            }
+            text => Ok(text),
+        }
     }
 
     /// Replaces a small file atomically.

@@ -28,10 +28,13 @@ impl MemberFile {
 
     /// Whether the file exists, and names no other cluster. A damaged file is still evidence.
     pub(crate) fn exists(&self) -> bool {
-        match self.dir.read(&self.name) {
-            Ok(text) => text.is_some_and(|text| text.is_empty() || text == self.text),
-            Err(_) => self.path().exists(),
-        }
+        self.path().symlink_metadata().is_ok() && !self.names_another_cluster()
+    }
+
+    fn names_another_cluster(&self) -> bool {
+        let Ok(Some(text)) = self.dir.read_lines(&self.name) else { return false };
+        let name = text.trim();
+        !name.is_empty() && name != self.text.trim()
     }
 
     /// Creates the file if possible. A server needs write access only to its data directory.
@@ -55,11 +58,10 @@ fn only_the_name_of_another_cluster_disproves_a_file() {
     settings.member_file_folders.push(folder.path().to_owned());
     let file = &MemberFile::all(&settings)[0];
     assert!(!file.exists());
-    for (bytes, counts) in [(&b"kv\n"[..], true), (b"", true), (b"\xff", true), (b"other\n", false)]
-    {
+    for bytes in [&b"kv\n"[..], b"kv\r\n", b"", b"k", b"\0\0\0", b"\0v\n", b"\xff", b"other\n"] {
         file.dir.write(&file.name, "").expect("the file can be emptied");
         let blob = file.dir.folder.open(&file.name).expect("the file exists");
         blob.write_at(0, bytes).expect("the file can be written");
-        assert_eq!(file.exists(), counts, "{bytes:?}");
+        assert_eq!(file.exists(), bytes != b"other\n", "{bytes:?}");
     }
 }

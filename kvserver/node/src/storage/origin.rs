@@ -93,7 +93,7 @@ impl Origin {
 
     /// Reads the file. The result is empty if this version has never run in the directory.
     fn read(dir: &DataDir) -> io::Result<Origin> {
-        let text = dir.read(FILE)?.unwrap_or_default();
+        let text = dir.read_lines(FILE)?.unwrap_or_default();
         Origin::parse(&text).map_err(|line| dir.invalid_line_error(FILE, line))
     }
 
@@ -162,11 +162,6 @@ fn directory_options(settings: &Settings) -> String {
     }
     // This fails only for a null character, which no path contains.
     shlex::try_join(options.concat()).unwrap_or_default()
-}
-
-/// Whether a server has recorded a start in this directory.
-pub(crate) fn has_started(dir: &DataDir) -> bool {
-    dir.exists(FILE)
 }
 
 /// Records a start, and the segment to which the log is written. Returns the earlier starts.

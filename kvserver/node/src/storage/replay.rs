@@ -39,6 +39,13 @@ impl RaftStorage {
     pub(crate) fn tail(&self) -> Option<&Log> {
         self.saved.as_ref().map(|saved| &saved.log)
     }
+
+    /// Whether the store has written the entries that were not applied, without a migration.
+    pub(crate) fn began_as_store(&self) -> bool {
+        let entries = self.tail().map_or(&[][..], Log::entries);
+        self.migration_index.get().is_none()
+            && entries.iter().any(|entry| store_entry(entry).is_some())
+    }
 }
 
 /// Returns the index of the first migration entry among these entries, which start at index `from`.
@@ -55,10 +62,15 @@ pub(crate) fn migration_entry_index(log: &Log) -> Option<Index> {
     find_migration_entry(base_index + 1, log.entries())
 }
 
+/// Decodes an entry of the store.
+fn store_entry(entry: &Entry) -> Option<replication::Entry> {
+    let (_, bytes) = decode_entry(entry.command.as_deref()?)?;
+    labrpc::decode(bytes).ok()
+}
+
 /// Whether an entry contains a command for the store that meets a condition.
 pub(crate) fn has_command(entry: &Entry, condition: impl Fn(&Command) -> bool) -> bool {
-    let Some((_, bytes)) = entry.command.as_deref().and_then(decode_entry) else { return false };
-    let Ok(entry) = labrpc::decode::<replication::Entry>(bytes) else { return false };
+    let Some(entry) = store_entry(entry) else { return false };
     matches!(entry.request(), replication::Entry::Command(command) if condition(command))
 }
 

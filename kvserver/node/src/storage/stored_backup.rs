@@ -43,6 +43,6 @@ pub(crate) fn write_increment(dir: &DataDir, increment: Option<u64>) -> io::Resu
 }
 
 pub(crate) fn read_increment(dir: &DataDir) -> io::Result<Option<u64>> {
-    let Some(text) = dir.read(INCREMENT_FILE)? else { return Ok(None) };
+    let Some(text) = dir.read_lines(INCREMENT_FILE)? else { return Ok(None) };
     text.trim().parse().map(Some).map_err(|_| dir.invalid_line_error(INCREMENT_FILE, &text))
 }

@@ -24,6 +24,16 @@ impl Content {
         Content { start: start.to_vec(), length: bytes.len() as u64 }
     }
 
+    pub(super) fn zeroed(&self) -> Content {
+        Content { start: Vec::new(), length: self.length }
+    }
+
+    /// Returns the first bytes of the file.
+    pub(super) fn truncated(&self, length: usize) -> Content {
+        let start = self.start[..length.min(self.start.len())].to_vec();
+        Content { start, length: self.length.min(length as u64) }
+    }
+
     /// Keeps the inode, like `cp` or a disk image, so that the server cannot tell from that.
     fn write(&self, path: &Path) {
         let mut file = File::create(path).expect("the file is writable");

@@ -34,6 +34,13 @@ pub(super) struct Machines {
 impl Machines {
     /// Creates a cluster with at least s1 and s2.
     pub(super) fn new(setup: Setup) -> Machines {
+        let mut machines = Machines::alone(setup);
+        machines.run(2);
+        machines
+    }
+
+    /// Starts s1, and any other server that it needs.
+    pub(super) fn alone(setup: Setup) -> Machines {
         let mut machines = Machines {
             programs: BTreeMap::new(),
             options: BTreeMap::new(),
@@ -60,7 +67,6 @@ impl Machines {
                 fs::copy(source, tls.join(name)).expect("s1 has created the file");
             }
         }
-        machines.run(2);
         machines
     }
 

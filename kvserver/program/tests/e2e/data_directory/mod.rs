@@ -5,6 +5,7 @@
 
 mod files;
 mod machines;
+mod remnants;
 
 use files::{Content, Files};
 use kv_fixture::wait_for;
@@ -24,8 +25,41 @@ const SEGMENT_HEADER_BYTES: usize = 4096;
 enum Damage {
     Removed,
     Emptied,
+    Zeroed,
+    Halved,
+    /// What remains may look like another name or ID.
+    CutInFirstLine,
+    /// What remains may look like a complete file.
+    CutAfterFirstLine,
     Older,
     Foreign,
+}
+
+impl Damage {
+    /// The kinds that leave a file in place, but with less content.
+    const PARTIAL: [Damage; 5] = [
+        Damage::Emptied,
+        Damage::Zeroed,
+        Damage::Halved,
+        Damage::CutInFirstLine,
+        Damage::CutAfterFirstLine,
+    ];
+
+    /// Returns what remains of a file. Cuts by lines apply only to formats of our own.
+    fn apply(self, path: &Path, content: &Content) -> Content {
+        let has_lines = path.extension().is_none_or(|extension| extension == "yaml");
+        let first_line = content.start.split_inclusive(|byte| *byte == b'\n').next();
+        match self {
+            Damage::Emptied => Content::default(),
+            Damage::Zeroed => content.zeroed(),
+            Damage::Halved => content.truncated(content.start.len() / 2),
+            Damage::CutInFirstLine if has_lines => content.truncated(2),
+            Damage::CutAfterFirstLine if has_lines => {
+                content.truncated(first_line.unwrap_or_default().len())
+            }
+            _ => content.clone(),
+        }
+    }
 }
 
 struct Row {
@@ -80,6 +114,16 @@ impl Stopped {
             Damage::Emptied | Damage::Removed => Files::new(),
             Damage::Older => files::counterpart(&self.older, target),
             Damage::Foreign => files::counterpart(&self.foreign, target),
+            Damage::Zeroed
+            | Damage::Halved
+            | Damage::CutInFirstLine
+            | Damage::CutAfterFirstLine => {
+                let mut files = files::counterpart(&self.current, target);
+                for (path, content) in &mut files {
+                    *content = damage.apply(path, content);
+                }
+                files
+            }
         }
     }
 }
@@ -103,7 +147,9 @@ fn rows(setup: Setup, server: usize) -> Vec<Row> {
     let mut rows = Vec::new();
     for pattern in patterns {
         let target = files::find(&stopped.current, &pattern).expect("the file was listed");
-        for damage in [Damage::Removed, Damage::Emptied, Damage::Older, Damage::Foreign] {
+        for damage in
+            [Damage::Removed, Damage::Older, Damage::Foreign].into_iter().chain(Damage::PARTIAL)
+        {
             if stopped.damaged(target, damage) != files::counterpart(&stopped.current, target) {
                 rows.push(Row { setup, server, pattern: pattern.clone(), damage });
             }
