@@ -9,7 +9,7 @@
 use crate::Failure;
 use kv_http::ListenAddress;
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -39,22 +39,34 @@ pub(crate) enum SocketError {
 
 /// The result of resolving a socket's address.
 pub(crate) struct Resolved {
-    addresses: Vec<SocketAddr>,
+    pub(crate) addresses: Vec<SocketAddr>,
     /// Set if other machines could change keys through the socket without a certificate.
     pub(crate) warning: Option<String>,
 }
 
 impl Socket {
-    /// Whether the two sockets cannot both be open. Port 0 means any free port.
-    pub(crate) fn overlaps(&self, other: &Socket) -> bool {
+    /// Fails if the two sockets cannot both be open. Port 0 means any free port. Host names are
+    /// compared only by their spelling.
+    pub(crate) fn check_distinct(&self, other: &Socket) -> Result<(), String> {
         let [first, second] = [self, other].map(|socket| &socket.listen_address.address);
-        // Linux reserves the port of a wildcard address on every interface.
-        let covers = |wildcard: &str, address: &str| {
-            let covering = address.parse().map(|ip: SocketAddrV4| format!("0.0.0.0:{}", ip.port()));
-            cfg!(target_os = "linux") && covering.is_ok_and(|covering| covering == wildcard)
+        let overlaps = match (first.parse(), second.parse()) {
+            (Ok(first), Ok(second)) => covers(first, second) || covers(second, first),
+            _ => first == second,
         };
-        !first.ends_with(":0")
-            && (first == second || covers(first, second) || covers(second, first))
+        if overlaps && !first.ends_with(":0") {
+            return Err(format!(
+                "{} and {} have the same address, {second}. Use different ports",
+                self.name, other.name
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns this socket with an address that its host name has resolved to.
+    pub(crate) fn at(&self, address: SocketAddr) -> Socket {
+        let mut socket = self.clone();
+        socket.listen_address.address = address.to_string();
+        socket
     }
 
     /// Resolves the address. Blocks while a name is being resolved.
@@ -123,6 +135,19 @@ impl Socket {
             _ => Err(Failure::failed(reason)),
         }
     }
+}
+
+/// Whether a socket at `first` takes the address `second`. Linux reserves the port of a wildcard
+/// address on every interface. `[::]` includes IPv4, unless the machine is configured otherwise.
+fn covers(first: SocketAddr, second: SocketAddr) -> bool {
+    let is_dual_stack = || {
+        let setting = std::fs::read_to_string("/proc/sys/net/ipv6/bindv6only");
+        !setting.is_ok_and(|setting| setting.trim() == "1")
+    };
+    let is_wildcard = cfg!(target_os = "linux")
+        && first.ip().is_unspecified()
+        && (first.is_ipv4() == second.is_ipv4() || (first.is_ipv6() && is_dual_stack()));
+    first == second || (is_wildcard && first.port() == second.port())
 }
 
 /// Opens the first address that this machine has; [`ListenAddress::watch_dns`] adds the others.

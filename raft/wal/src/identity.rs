@@ -116,8 +116,12 @@ impl IdentityFile {
 }
 
 impl Identity {
-    /// Checks that the file can store this identity.
-    pub(crate) fn check(&self) -> Result<(), OpenError> {
+    /// Checks that a data directory can store this identity.
+    ///
+    /// # Errors
+    /// Returns an error if the server's ID is 0, or the cluster's name is empty, is too long or has
+    /// control characters.
+    pub fn check(&self) -> Result<(), OpenError> {
         let name = &self.cluster;
         if name.is_empty()
             || name.len() > MAX_CLUSTER_NAME_BYTES

@@ -142,9 +142,10 @@ impl Settings {
     /// Returns the TLS configuration.
     ///
     /// # Errors
-    /// Returns an error if the timing settings are inconsistent or a certificate cannot be used.
+    /// Returns an error if the cluster's name is invalid, the timing settings are inconsistent or a
+    /// certificate cannot be used.
     pub fn check(&self) -> Result<Option<Tls>, StartError> {
-        lesson::check(&self.cluster)?;
+        self.identity()?.check()?;
         self.raft_config(self.members.keys().copied()).check().map_err(raft::StartError::from)?;
         // The first call probes the student's code, which must happen before other threads start.
         raft::can_read();

@@ -147,21 +147,35 @@ impl Reader {
 
     /// Converts a value to the text that an option would have, and validates it.
     fn parse_value(&mut self, setting: &'static Setting, YamlNode { line, value }: YamlNode) {
-        let is_list = matches!(setting.kind, Kind::Nodes | Kind::Addresses | Kind::Hosts);
+        let expected = setting.kind.expected();
         let error_count = self.errors.len();
         let mut items = Vec::new();
         match value {
             YamlValue::Null => {}
             YamlValue::Text(text) => items.push(text),
-            YamlValue::List(list) if is_list => {
+            YamlValue::List(list) if setting.kind == Kind::Nodes => {
                 items.extend(list.into_iter().filter_map(|item| self.parse_item(item)));
+            }
+            YamlValue::List(list) if matches!(setting.kind, Kind::Addresses | Kind::Hosts) => {
+                for YamlNode { line, value } in list {
+                    let YamlValue::Text(text) = value else {
+                        let name = setting.name;
+                        self.report(
+                            line,
+                            format!(
+                                "each item of {name} must be a single value; expected {expected}"
+                            ),
+                        );
+                        continue;
+                    };
+                    items.push(text);
+                }
             }
             // A map from names to addresses: `s1: 10.0.0.1:7001`.
             YamlValue::Map(servers) if setting.kind == Kind::Nodes => {
                 items.extend(servers.into_iter().filter_map(|item| self.parse_named_server(item)));
             }
             YamlValue::List(_) | YamlValue::Map(_) => {
-                let expected = setting.kind.expected();
                 self.report(
                     line,
                     format!("{} must be a single value; expected {expected}", setting.name),
@@ -196,7 +210,7 @@ impl Reader {
         self.parse_server_fields(line, fields)
     }
 
-    /// Parses an item of a list: text, or a server that is written as a map.
+    /// Parses an item of `cluster.nodes`: text, or a server that is written as a map.
     fn parse_item(&mut self, YamlNode { line, value }: YamlNode) -> Option<String> {
         let mut fields = match value {
             YamlValue::Text(text) => return Some(text),

@@ -1,7 +1,7 @@
 //! Derives a server's complete startup configuration from its settings.
 //!
-//! Invariant: `kvserver check` accepts the same settings as `kvserver run`, because both use this
-//! module. Only transient conditions, such as a port being in use, go undetected until startup.
+//! Invariant: `kvserver check` refuses all settings that `kvserver run` refuses, because both use
+//! this module.
 
 use super::values::{self, NodeEntry};
 use super::{CERTIFICATE_REMEDY, IDENTITY_FILE, Origin, Settings};
@@ -71,12 +71,9 @@ impl Sockets {
                 }
             }
 
-            if let Some(other) = self.all().take(index).find(|other| other.overlaps(socket)) {
-                errors.push(format!(
-                    "{} and {} have the same address, {}. Use different ports",
-                    other.name, socket.name, socket.listen_address.address
-                ));
-            }
+            errors.extend(
+                self.all().take(index).find_map(|other| other.check_distinct(socket).err()),
+            );
         }
     }
 }

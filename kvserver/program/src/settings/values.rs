@@ -5,6 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytesize::ByteSize;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
@@ -45,7 +46,10 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
             true
         }
         Kind::Address => is_address(text),
-        Kind::Addresses => is_list_of(text, is_address),
+        // These are other servers, and no server listens on port 0.
+        Kind::Addresses => {
+            is_list_of(text, |address| port_of(address).is_some_and(|port| port > 0))
+        }
         Kind::Hosts => is_list_of(text, is_host),
         Kind::AddressOrOff => text == "off" || is_address(text),
         Kind::Duration => {
@@ -107,8 +111,7 @@ pub(crate) fn expand_path(text: &str) -> Result<String> {
 pub(crate) fn trailing_number(name: &str) -> Option<u8> {
     const MAX_NAME_BYTES: usize = 63;
 
-    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
-    if name.len() > MAX_NAME_BYTES || !is_plain {
+    if name.len() > MAX_NAME_BYTES || !name.chars().all(is_name_character) {
         return None;
     }
     let prefix = name.trim_end_matches(|c: char| c.is_ascii_digit());
@@ -246,19 +249,46 @@ fn is_list_of(text: &str, is_valid: fn(&str) -> bool) -> bool {
 
 /// Returns whether this is a valid host, optionally with a port.
 fn is_host(text: &str) -> bool {
-    !text.contains(|character: char| {
-        character.is_whitespace() || matches!(character, '/' | '*' | '@' | '?')
-    })
+    let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
+    bare.parse::<IpAddr>().is_ok() || is_host_name(text) || is_address(text)
 }
 
 /// Returns whether this is a host with a port. Host names are resolved only when they are used.
 fn is_address(text: &str) -> bool {
-    let Some((host, port)) = text.rsplit_once(':') else { return false };
-    let is_bracketed = host.starts_with('[') && host.ends_with(']');
-    let is_valid_host = !host.is_empty() && (is_bracketed || !host.contains(':'));
-    is_valid_host
-        && !host.contains(|character: char| character.is_whitespace() || character == '/')
-        && port.parse::<u16>().is_ok()
+    port_of(text).is_some()
+}
+
+/// Returns the port of a valid address.
+fn port_of(address: &str) -> Option<u16> {
+    if let Ok(address) = address.parse::<SocketAddr>() {
+        return Some(address.port());
+    }
+    let (host, port) = address.rsplit_once(':')?;
+    if is_host_name(host) { port.parse().ok() } else { None }
+}
+
+/// Returns whether a resolver could know this name. Docker's names may have underscores.
+fn is_host_name(text: &str) -> bool {
+    // RFC 1035, section 2.3.4.
+    const MAX_NAME_BYTES: usize = 253;
+    const MAX_LABEL_BYTES: usize = 63;
+
+    let name = text.strip_suffix('.').unwrap_or(text);
+    let labels: Vec<&str> = name.split('.').collect();
+    let is_label = |label: &&str| {
+        (1..=MAX_LABEL_BYTES).contains(&label.len()) && label.chars().all(is_name_character)
+    };
+
+    // Resolvers accept short forms of IPv4 addresses, such as `0`, but not `10.0.0.300`.
+    let is_numeric = name.chars().all(|c| c.is_ascii_digit() || c == '.');
+    if is_numeric && labels.len() >= 4 {
+        return labels.len() == 4 && labels.iter().all(|label| label.parse::<u8>().is_ok());
+    }
+    name.len() <= MAX_NAME_BYTES && labels.iter().all(is_label)
+}
+
+fn is_name_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || matches!(character, '-' | '_')
 }
 
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {

@@ -10,6 +10,8 @@ mod full_store;
 mod join;
 mod kv;
 mod restore;
+#[cfg(unix)]
+mod settings;
 #[path = "../program/support.rs"]
 mod support;
 mod tls;

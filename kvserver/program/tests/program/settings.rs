@@ -250,8 +250,8 @@ fn dev_does_not_take_the_data_of_a_server_with_certificates() {
     let data = folder.path().join("kv-data");
     fs::create_dir_all(data.join("tls")).expect("a temporary directory");
     fs::write(data.join("tls/identity.yaml"), "id: s1\n").expect("the file is written");
-    fs::write(data.join("servers"), "127.0.0.1:1\n").expect("the file is written");
-    for count in ["3", "1"] {
+    for (count, addresses) in [("3", "127.0.0.1:1\n"), ("1", "127.0.0.1:1\n"), ("3", "")] {
+        fs::write(data.join("servers"), addresses).expect("the file is written");
         let (code, _, text) = output(kvserver(&["dev", "--servers", count]).current_dir(&folder));
         assert!(code == Some(2) && text.contains("manages its own certificates"), "{text}");
     }
@@ -323,7 +323,9 @@ fn check_rejects_the_same_settings_as_run() {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_wildcard_address_takes_its_port_on_every_interface() {
-    for option in ["--api-listen=0.0.0.0:7001", "--cluster-listen=0.0.0.0:8080"] {
+    for option in
+        ["--api-listen=0.0.0.0:7001", "--cluster-listen=0.0.0.0:8080", "--api-listen=[::]:7001"]
+    {
         let (_, _, error) = output(&mut kvserver(&["check", "--security-unprotected", option]));
         assert!(error.contains("Use different ports"), "{option}: {error}");
     }
