@@ -116,7 +116,18 @@ pub fn write(path: &Path, bytes: &[u8], options: Options) -> io::Result<()> {
     replacement.commit()
 }
 
-/// Makes a directory's entries durable, on systems that support it.
+/// Makes a directory's entries durable, where that is possible. It is not in a directory that this
+/// user may write but not read, nor on some network file systems. The entries exist nevertheless.
 pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
-    if cfg!(unix) { File::open(directory)?.sync_all() } else { Ok(()) }
+    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+
+    if !cfg!(unix) {
+        return Ok(());
+    }
+    match File::open(directory).and_then(|directory| directory.sync_all()) {
+        Err(error) if matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported) => {
+            Ok(())
+        }
+        result => result,
+    }
 }

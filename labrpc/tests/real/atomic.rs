@@ -1,6 +1,6 @@
 //! Tests replacing files.
 
-use labrpc::atomic::{self, Options};
+use labrpc::atomic::{self, Options, Replacement};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 
@@ -29,4 +29,16 @@ fn the_permissions_apply_to_the_same_owner_and_group() {
     let before = owners();
     atomic::write(&path, b"new", Options::default()).unwrap();
     assert_eq!(owners(), before);
+}
+
+/// Root may read any directory, so this checks something only for other users.
+#[test]
+fn a_file_can_be_committed_in_a_directory_that_cannot_be_listed() {
+    let directory = tempfile::tempdir().unwrap();
+    let set_mode = |mode| fs::set_permissions(&directory, Permissions::from_mode(mode)).unwrap();
+    set_mode(0o300);
+    let replacement = Replacement::create(&directory.path().join("backup"), Options::default());
+    let result = replacement.and_then(Replacement::commit_durably);
+    set_mode(0o700);
+    result.unwrap();
 }
