@@ -7,6 +7,7 @@ use crate::store::{Client, OperationError, Store};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use raftlab_types::{KvCall, KvOutcome};
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Write};
 use std::ops::Range;
 use std::time::Duration;
@@ -47,6 +48,9 @@ impl Store for Http {
         if self.servers.is_empty() {
             anyhow::bail!("no server address given; specify at least one");
         }
+        // An unreachable server delays only the first client, and leaves time for the others.
+        let time_per_server = self.timeout.div_f64(self.servers.len() as f64);
+        let mut errors = BTreeMap::new();
         let mut connected = Vec::new();
         for number in clients {
             let mut client = HttpClient {
@@ -55,7 +59,7 @@ impl Store for Http {
                 connection: None,
                 buffer: Vec::new(),
             };
-            client.open_any().await?;
+            client.open_any(time_per_server, &mut errors).await?;
             connected.push(client);
         }
         Ok(connected)
@@ -105,26 +109,29 @@ impl HttpClient {
         &self.http.servers[self.server_index % self.http.servers.len()]
     }
 
-    async fn open(&mut self) -> io::Result<()> {
-        let connect_future =
-            timeout(self.http.timeout, TcpStream::connect(self.server().to_owned()));
+    async fn open(&mut self, limit: Duration) -> io::Result<()> {
+        let connect_future = timeout(limit, TcpStream::connect(self.server().to_owned()));
         let stream = connect_future.await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
         stream.set_nodelay(true)?;
         self.connection = Some(stream);
         Ok(())
     }
 
-    /// Connects to the first server that accepts, starting with the current one.
-    async fn open_any(&mut self) -> anyhow::Result<()> {
-        let mut last_error = String::new();
+    /// Connects to the first server that accepts, starting with the current one. Skips the servers
+    /// in `errors`, and adds those that fail.
+    async fn open_any(
+        &mut self,
+        time_per_server: Duration,
+        errors: &mut BTreeMap<String, io::Error>,
+    ) -> anyhow::Result<()> {
         for _ in 0..self.http.servers.len() {
-            match self.open().await {
-                Ok(()) => return Ok(()),
-                Err(error) => last_error = format!("cannot connect to {}: {error}", self.server()),
+            if !errors.contains_key(self.server()) {
+                let Err(error) = self.open(time_per_server).await else { return Ok(()) };
+                errors.insert(self.server().to_owned(), error);
             }
             self.fail_over();
         }
-        anyhow::bail!(last_error)
+        anyhow::bail!("cannot connect to {}: {}", self.server(), errors[self.server()])
     }
 
     /// Whether the connection is still open. Servers close idle ones.
@@ -213,7 +220,7 @@ fn content_length(headers: &[httparse::Header<'_>]) -> Option<usize> {
 impl Client for HttpClient {
     async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, OperationError> {
         if !self.is_connected()
-            && let Err(error) = self.open().await
+            && let Err(error) = self.open(self.http.timeout).await
         {
             self.fail_over();
             return Err(OperationError::refused(format!("cannot connect: {}", error.kind())));

@@ -20,6 +20,8 @@ pub struct Plan {
     pub clients: usize,
     /// Number of threads for the clients.
     pub threads: usize,
+    /// How long all clients together may take to connect. None for no limit beyond the store's own.
+    pub connect_timeout: Option<Duration>,
     /// Operations per second. None for an unlimited rate: each client starts the next operation as
     /// soon as it can.
     pub rate: Option<f64>,
@@ -41,6 +43,7 @@ impl Default for Plan {
         Plan {
             clients: 64,
             threads: 1,
+            connect_timeout: None,
             rate: None,
             warm_up: Duration::from_secs(1),
             length: Length::Time(Duration::from_secs(10)),

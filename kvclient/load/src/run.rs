@@ -16,7 +16,8 @@ use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -51,7 +52,11 @@ pub enum LoadError {
 }
 
 impl Plan {
-    fn check(&self) -> Result<(), LoadError> {
+    /// Validates the plan, as [`run`] does too.
+    ///
+    /// # Errors
+    /// Returns [`LoadError::Plan`] with the first problem.
+    pub fn check(&self) -> Result<(), LoadError> {
         let problem = if self.clients == 0 {
             "the number of clients must be at least 1"
         } else if self.clients > 100_000 {
@@ -138,6 +143,7 @@ struct Workers {
 impl Workers {
     /// Spawns the threads, and waits until all their clients have connected.
     fn connect<S: Store>(store: &S, plan: &Plan) -> Result<Workers, LoadError> {
+        let start_time = Instant::now();
         let threads = plan.threads.min(plan.clients);
         let (ready, connected) = mpsc::channel();
         let (report_sender, reports) = mpsc::channel();
@@ -164,11 +170,18 @@ impl Workers {
         // Drop these senders, so that the channels close when the threads end.
         drop(ready);
         drop(report_sender);
+        let timeout = plan.connect_timeout.unwrap_or(Duration::MAX);
         for _ in 0..threads {
-            let result = connected
-                .recv()
-                .unwrap_or_else(|_| Err(anyhow::anyhow!("a client thread panicked")));
-            result.map_err(|error| LoadError::Connect(format!("{error:#}")))?;
+            let reason = match connected.recv_timeout(timeout.saturating_sub(start_time.elapsed()))
+            {
+                Ok(Ok(())) => continue,
+                Ok(Err(error)) => format!("{error:#}"),
+                Err(RecvTimeoutError::Timeout) => {
+                    "cannot connect all clients in time. Increase the timeout".to_owned()
+                }
+                Err(RecvTimeoutError::Disconnected) => "a client thread panicked".to_owned(),
+            };
+            return Err(LoadError::Connect(reason));
         }
         Ok(Workers { handles, start_senders, reports })
     }
