@@ -2,12 +2,12 @@
 
 use crate::App;
 use crate::answer::{
-    ApiError, ReadFields, add_index_header, add_read_headers, consistency_name, json,
-    set_content_headers,
+    ApiError, ReadFields, add_index_header, add_read_headers, json, set_content_headers,
 };
 use crate::body::collect_for_write;
 use crate::conditions::only_if_absent;
 use crate::metrics::RequestKind;
+use crate::pages::{next_page_path, resolve_after};
 use crate::query::{DEFAULT_LIMIT, Query, decode};
 use crate::update::{WriteOutcome, update};
 use crate::write::{Write, parse_deletion, parse_write};
@@ -21,7 +21,6 @@ use kv_cluster::json::{JsonPair, KeyValue, key_value, pair};
 use kv_cluster::protocol::Pairs;
 use kv_store::Pair;
 use labrpc::context;
-use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -134,10 +133,11 @@ pub(crate) async fn list(app: App, uri: Uri) -> Result<Response, ApiError> {
         read_fields: ReadFields,
     }
 
-    let query = Query::parse(&uri, &["prefix", "after", "limit", "consistency"])?;
+    let query = Query::parse(&uri, &["prefix", "after", "after_checksum", "limit", "consistency"])?;
     let prefix = query.prefix.clone();
     let limit = query.limit.unwrap_or(DEFAULT_LIMIT);
-    let call = app.node.pairs(context(), prefix, query.after.clone(), limit, query.consistency);
+    let after = resolve_after(&app, &query).await?;
+    let call = app.node.pairs(context(), prefix, after, limit, query.consistency);
     let Pairs { pairs, more, how: read_info, .. } = app.await_response(call).await??;
 
     let last = if more { pairs.last() } else { None };
@@ -145,20 +145,12 @@ pub(crate) async fn list(app: App, uri: Uri) -> Result<Response, ApiError> {
         keys: pairs.iter().filter_map(Pair::text).collect(),
         others: pairs.iter().filter(|pair| pair.text().is_none()).map(pair).collect(),
         more,
-        next: last.map(|last| next_page_path(&query, &last.key, limit)),
+        next: last.map(|last| next_page_path(&query, &last.key, limit)).transpose()?,
         read_fields: ReadFields::from(&read_info),
     };
     let mut response = json(StatusCode::OK, &page);
     add_read_headers(&mut response, &read_info);
     Ok(response)
-}
-
-/// Returns the path of the page after this key.
-fn next_page_path(query: &Query, after: &[u8], limit: u32) -> String {
-    let [prefix, after] =
-        [&query.prefix, after].map(|bytes| percent_encode(bytes, NON_ALPHANUMERIC));
-    let consistency = consistency_name(query.consistency);
-    format!("/kv?prefix={prefix}&after={after}&limit={limit}&consistency={consistency}")
 }
 
 /// Returns the key in a path: everything after `/kv/`, so keys may contain slashes.

@@ -29,6 +29,7 @@ mod keys;
 mod large;
 mod listen;
 pub mod metrics;
+mod pages;
 mod query;
 mod server;
 mod services;

@@ -26,6 +26,8 @@ pub(crate) struct Query {
     pub(crate) verbose: bool,
     pub(crate) prefix: Bytes,
     pub(crate) after: Option<Bytes>,
+    /// If `after` is only the start of a key: the checksum of the whole key.
+    pub(crate) after_checksum: Option<u32>,
     pub(crate) limit: Option<u32>,
     pub(crate) key: Option<Bytes>,
     pub(crate) revision: Option<i64>,
@@ -59,6 +61,10 @@ impl Query {
                 "verbose" => query.verbose = parse_flag(name, &value)?,
                 "prefix" => query.prefix = bytes,
                 "after" => query.after = Some(bytes),
+                "after_checksum" => {
+                    let invalid = |_| ApiError::bad_request("`after_checksum` must be a number");
+                    query.after_checksum = Some(value.parse().map_err(invalid)?);
+                }
                 "key" if bytes.is_empty() => {
                     return Err(ApiError::invalid("the key must not be empty"));
                 }

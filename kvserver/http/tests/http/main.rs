@@ -198,6 +198,39 @@ fn keys_and_values_can_be_arbitrary_bytes() {
 }
 
 #[test]
+fn the_next_page_can_be_read_whatever_the_keys() {
+    // A character, how often it starts each key, and how much of that is the prefix of the list.
+    for (character, length, prefix_length) in
+        [("-", 30_000, 0), ("\"", 30_000, 0), ("-", 40_000, 40_000), ("é", 100_000, 10)]
+    {
+        let store = Store::open();
+        let keys = ["", "1", "2", "3"].map(|end| character.repeat(length) + end);
+        let execute = |operation: Value| {
+            let body = json!({"then": [operation]}).to_string();
+            assert_eq!(store.send_form("POST", "/txn", &body).status, 200);
+        };
+        for key in &keys {
+            execute(json!({"put": {"key": key, "value": "v"}}));
+        }
+
+        let prefix = character.repeat(prefix_length).replace('é', "%C3%A9");
+        for deletes in [false, true] {
+            let mut next = json!(format!("/kv?limit=1&prefix={prefix}"));
+            for key in &keys {
+                let response = store.get(next.as_str().expect("there is another page"));
+                assert_eq!(response.status, 200, "{length} times {character}");
+                assert!(response.json()["keys"][key] == "v", "{length} times {character}");
+                next = response.json()["next"].clone();
+                if deletes {
+                    execute(json!({"delete": {"key": key}}));
+                }
+            }
+            assert!(next.is_null(), "{length} times {character}");
+        }
+    }
+}
+
+#[test]
 fn values_above_one_megabyte_are_supported() {
     let store = Store::open();
     let large_value = "x".repeat(1_400_000);
