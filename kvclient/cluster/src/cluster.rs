@@ -88,6 +88,8 @@ pub struct Cluster {
     pub(crate) rotation: Rotation,
     /// The time by which all requests end, whatever their timeout.
     pub(crate) shared_deadline: Cell<Option<Instant>>,
+    /// Whether that deadline applies only until the cluster has executed a request.
+    pub(crate) is_deadline_for_connecting: Cell<bool>,
     pub(crate) expiries: Expiries,
 }
 
@@ -107,6 +109,7 @@ impl Cluster {
             rotation,
             options,
             shared_deadline: Cell::default(),
+            is_deadline_for_connecting: Cell::default(),
             expiries: Expiries::default(),
         }
     }

@@ -18,6 +18,22 @@ impl Cluster {
         self.shared_deadline.set(deadline.map(Instant::from_std));
     }
 
+    /// Removes the shared deadline as soon as the cluster has executed a request of a
+    /// [`StoreClient`](crate::StoreClient). Logging in and discovering the members do not count,
+    /// because a server without a quorum can do that too.
+    #[doc(hidden)]
+    pub fn limit_deadline_to_connecting(&self) {
+        self.is_deadline_for_connecting.set(true);
+    }
+
+    /// Records that the cluster has executed a request.
+    #[doc(hidden)]
+    pub fn mark_connected(&self) {
+        if self.is_deadline_for_connecting.take() {
+            self.shared_deadline.set(None);
+        }
+    }
+
     /// Returns the time until the shared deadline, if there is one.
     #[doc(hidden)]
     pub fn time_left(&self) -> Option<Duration> {

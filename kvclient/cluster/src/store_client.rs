@@ -114,7 +114,9 @@ impl StoreClient {
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, RequestError<'_>> {
         let attempt = async |index| Ok(request(self.cluster.rotation.node(index)).await??);
-        self.cluster.retry(self.deadline(), attempt, |_| false).await
+        let answer = self.cluster.retry(self.deadline(), attempt, |_| false).await?;
+        self.cluster.mark_connected();
+        Ok(answer)
     }
 
     /// Returns the deadline of a request that starts now.
@@ -148,11 +150,13 @@ impl StoreClient {
                 && failures.refusal().is_none()
                 && (failures.are_complete() || Instant::now() >= cutoff)
         };
-        match self.cluster.retry(deadline, attempt, is_unsupported).await {
-            Ok(answer) => Ok(Some(answer)),
-            Err(RequestError::Failed(failures)) if is_unsupported(&failures) => Ok(None),
-            Err(error) => Err(error.into()),
-        }
+        let answer = match self.cluster.retry(deadline, attempt, is_unsupported).await {
+            Ok(answer) => answer,
+            Err(RequestError::Failed(failures)) if is_unsupported(&failures) => return Ok(None),
+            Err(error) => return Err(error.into()),
+        };
+        self.cluster.mark_connected();
+        Ok(Some(answer))
     }
 
     /// Sends the next request of a stream, however long the cluster is unavailable. Fails only if
@@ -258,7 +262,9 @@ impl StoreClient {
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, Failure> {
         let response = self.cluster.try_send_once(self.deadline(), request).await;
-        response.map_err(Failure::Cluster)?.map_err(|error| RequestError::Refused(error).into())
+        let answer = response.map_err(Failure::Cluster)?.map_err(RequestError::Refused)?;
+        self.cluster.mark_connected();
+        Ok(answer)
     }
 
     /// Returns the events for these keys starting at a revision, or an empty result if none occur

@@ -3,6 +3,7 @@
 use crate::Failure;
 use crate::output::Output;
 use crate::requester::Requester;
+use crate::show::note;
 use kv_cluster::backup::Writer;
 use kv_cluster::protocol::BackupPart;
 use kv_cluster::{NodeClient, describe_rpc_error};
@@ -26,7 +27,7 @@ pub(crate) async fn backup(requester: &Requester, file: &Path) -> Result<(), Fai
             Ok(revision) => {
                 let name = out.name.clone();
                 out.finish()?;
-                eprintln!("backed up revision {revision} to {name}");
+                note!("backed up revision {revision} to {name}");
                 return Ok(());
             }
             Err(BackupError::Write(error)) => return Err(out.write_error(&error)),

@@ -5,6 +5,7 @@ use crate::keys::Value;
 use crate::reads::Selection;
 use crate::requester::Requester;
 use crate::service::ServiceCommand;
+use crate::show::note;
 use crate::store::KeySelection;
 use crate::subcommands::{ClusterCommand, LeaseCommand, TlsCommand};
 use crate::users::{self, AuthCommand, RoleCommand, UserCommand};
@@ -38,40 +39,44 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// in.
 const LOGIN_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
+// clap merges a global option with a command's argument that has the same ID, which by default is
+// the field's name. These IDs cannot be the names of fields.
 /// Read and write keys in a cluster.
 #[derive(Parser)]
 #[command(name = "kv", version, after_help = EXIT_CODES, arg_required_else_help = true)]
 pub(crate) struct Arguments {
     /// Server addresses: `host:port,host:port`. One is enough. Defaults to KV_SERVERS, or to the
     /// cluster started by `kvserver dev` in this directory.
-    #[arg(long, global = true, value_name = "ADDRESSES")]
+    #[arg(id = "global-servers", long = "servers", global = true, value_name = "ADDRESSES")]
     servers: Option<String>,
     /// Expected cluster name. Servers from any other cluster are rejected.
-    #[arg(long, global = true, value_name = "NAME")]
+    #[arg(id = "global-cluster", long = "cluster", global = true, value_name = "NAME")]
     cluster: Option<String>,
     /// TLS certificate directory: the one created by `kv tls init`, or one containing copies of its
     /// `ca.pem`, `kv.pem` and `kv-key.pem`. Defaults to KV_TLS.
-    #[arg(long, global = true, value_name = "DIR")]
+    #[arg(id = "global-tls", long = "tls", global = true, value_name = "DIR")]
     tls: Option<PathBuf>,
     /// Log in as this user: with the password in KV_PASSWORD, with the user's certificate in the
     /// TLS directory, or with a password that you type. Defaults to KV_USER. To log in with a token
     /// instead, set KV_TOKEN.
-    #[arg(long = "user", id = "login", global = true, value_name = "NAME")]
+    #[arg(id = "global-user", long = "user", global = true, value_name = "NAME")]
     user: Option<String>,
     /// How long a command may take, from connecting to its last retry (10s by default). For streams
-    /// and bulk commands: the limit for each request. For `lock` and `elect`: how long to wait for
-    /// the lock or for leadership (no limit by default; `0s` tries once). For `cluster restart`: how
-    /// long to wait for each server (5m by default).
-    #[arg(long, global = true, value_name = "TIME", value_parser = humantime::parse_duration)]
+    /// and bulk commands: the limit for connecting, and for each later request. For `lock` and
+    /// `elect`: how long to wait for the lock or for leadership (no limit by default; `0s` tries
+    /// once). For `cluster restart`: how long to wait for each server (5m by default).
+    #[arg(id = "global-timeout", long = "timeout", global = true, value_name = "TIME")]
+    #[arg(value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
     /// Read consistency: `strong` is linearizable, `leader` may be briefly stale after a leader
     /// change, `stale` reads any server's local data. Applies to `get`, `list`, `export`,
     /// `service list` and `elect` without a value.
-    #[arg(long, global = true, value_name = "LEVEL", default_value = "strong")]
+    #[arg(id = "global-consistency", long = "consistency", global = true, value_name = "LEVEL")]
+    #[arg(default_value = "strong")]
     consistency: Consistency,
     /// Write a trace for `tracecheck` to a new file in this directory. Applies to `get`, `put`,
     /// `append`, `cas` and `delete` of one text key.
-    #[arg(long, global = true, value_name = "DIR")]
+    #[arg(id = "global-trace", long = "trace", global = true, value_name = "DIR")]
     trace: Option<PathBuf>,
     #[command(subcommand)]
     command: Command,
@@ -295,7 +300,8 @@ impl Command {
         )
     }
 
-    /// Whether the command may take any time, so that the timeout applies to each of its requests.
+    /// Whether the command may take any time once it has connected, so that the timeout applies to
+    /// each of its later requests.
     fn is_open_ended(&self) -> bool {
         match self {
             Command::List { .. }
@@ -330,13 +336,13 @@ impl Command {
 /// pass the same options to every command.
 fn warn_about_options(Arguments { consistency, trace, command, .. }: &Arguments) {
     if *consistency != Consistency::Strong && !command.uses_consistency() {
-        eprintln!(
+        note!(
             "warning: --consistency has no effect here. It applies to `get` of one key, to listing \
              or exporting current keys, to `service list`, and to `elect` without a value"
         );
     }
     if trace.is_some() && !command.can_trace() {
-        eprintln!("{UNUSED_TRACE_WARNING}");
+        note!("{UNUSED_TRACE_WARNING}");
     }
 }
 
@@ -395,19 +401,19 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         requester.trace = trace;
     }
 
-    // If the login has used up the time, even an open-ended command fails now.
-    if command.is_open_ended() && requester.cluster.time_left() != Some(Duration::ZERO) {
-        requester.set_time_left(None);
+    if command.is_open_ended() {
+        requester.cluster.limit_deadline_to_connecting();
     }
 
     // The status explains itself.
     let needs_explanation = !matches!(command, Command::Status { .. });
     let work = Box::pin(run_command(&requester, command, consistency, timeout));
+    let work = requester.enforce_deadline(work);
     let result =
         if needs_explanation { explain_failure(&requester, work).await } else { work.await };
     let was_executed = matches!(result, Ok(()) | Err(Failure::No(_)));
     if was_executed && requester.trace.is_some() && !requester.has_traced.get() {
-        eprintln!("{UNUSED_TRACE_WARNING}");
+        note!("{UNUSED_TRACE_WARNING}");
     }
     result
 }
@@ -417,7 +423,7 @@ async fn explain_failure(
     requester: &Requester,
     work: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
-    let diagnosis = async {
+    let diagnosis = async || {
         // An old server closes a connection on which it is sent a call that it lacks.
         let requester = &requester.with_new_connections();
         // The protocol for plain writes cannot report that a login is required.
@@ -571,7 +577,8 @@ async fn run_lease_command(requester: &Requester, command: LeaseCommand) -> Resu
             show::print(&format!("{:x}\n", requester.grant(seconds).await?))
         }
         LeaseCommand::Renew { lease } => {
-            show::print(&format!("{} s\n", requester.renew(lease).await?))
+            show::confirm(&format!("{} s\n", requester.renew(lease).await?));
+            Ok(())
         }
         LeaseCommand::KeepAlive { lease } => store::keep_alive(requester, lease).await,
         LeaseCommand::List { json } => store::leases(requester, json).await,

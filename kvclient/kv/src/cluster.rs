@@ -3,7 +3,7 @@
 use crate::Failure;
 use crate::requester::Requester;
 use crate::rotation;
-use crate::show::{escape_line, print, print_json, table};
+use crate::show::{confirm, escape_line, note, print, print_json, table};
 use kv_cluster::protocol::{Member, NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, StoreClient, describe_rpc_error};
 use labrpc::context;
@@ -27,7 +27,8 @@ pub(crate) async fn transfer(requester: &Requester, to: Option<Server>) -> Resul
         Some(_) => requester.ask(async |node| node.transfer(context(), to).await).await?,
         None => replace_leader(requester).await?,
     };
-    print(&format!("{leader} is now the leader\n"))
+    confirm(&format!("{leader} is now the leader\n"));
+    Ok(())
 }
 
 /// Lets the leader choose its successor, and returns that server.
@@ -57,12 +58,13 @@ pub(crate) async fn join(
     })
     .await?;
     match replaced {
-        Some(replaced) => print(&format!(
+        Some(replaced) => confirm(&format!(
             "added {server} and removed {replaced}\n{}",
             rotation::removal_advice(requester, replaced).await
         )),
-        None => print(&format!("added {server}\n")),
+        None => confirm(&format!("added {server}\n")),
     }
+    Ok(())
 }
 
 pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Failure> {
@@ -82,7 +84,7 @@ pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Fa
     {
         let ttl = humantime::format_duration(ttl);
         let servers = escape_line(Vec::from_iter(members.into_values()).join(","));
-        eprintln!(
+        note!(
             "Within {ttl}, run this on one new machine:\n  kvserver run --cluster-join {servers} \
              --cluster-token TOKEN"
         );
@@ -93,7 +95,8 @@ pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Fa
 pub(crate) async fn leave(requester: &Requester, server: Server) -> Result<(), Failure> {
     let advice = rotation::removal_advice(requester, server).await;
     change_membership(requester, async |node| node.leave(context(), server).await).await?;
-    print(&format!("removed {server}. Stop it and delete its data\n{advice}"))
+    confirm(&format!("removed {server}. Stop it and delete its data\n{advice}"));
+    Ok(())
 }
 
 /// Migrates a cluster created by an earlier version to the store.
@@ -106,13 +109,15 @@ pub(crate) async fn finalize_upgrade(requester: &Requester) -> Result<(), Failur
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    print("upgrade finished. The cluster can no longer be downgraded\n")
+    confirm("upgrade finished. The cluster can no longer be downgraded\n");
+    Ok(())
 }
 
 /// Creates a cluster even though some of its servers have never responded.
 pub(crate) async fn bootstrap(requester: &Requester, missing: Vec<Server>) -> Result<(), Failure> {
     requester.ask(async |node| node.bootstrap(context(), missing.clone()).await).await?;
-    print("cluster created\n")
+    confirm("cluster created\n");
+    Ok(())
 }
 
 /// How far a membership change has got.
@@ -204,7 +209,8 @@ pub(crate) async fn may_stop(
     let max_wait = if wait { requester.timeout } else { Duration::ZERO };
     match request_stop_permit(requester, server, max_wait).await? {
         StopPermit::Granted => {
-            print(&format!("yes: the other servers still form a quorum without {server}\n"))
+            confirm(&format!("yes: the other servers still form a quorum without {server}\n"));
+            Ok(())
         }
         StopPermit::Refused(reason) => Err(Failure::No(format!("no: {reason}"))),
     }
@@ -248,6 +254,7 @@ pub(crate) async fn request_stop_permit(
                 }
             }
         };
+        requester.cluster.mark_connected();
         let Some(reason) = reason else { return Ok(StopPermit::Granted) };
         if Instant::now() >= deadline {
             return Ok(StopPermit::Refused(reason));

@@ -14,6 +14,7 @@
 //! the whole group. Rejected: signalling a separate process group or session for the command,
 //! because shells and daemons leave the group.
 
+use crate::show::note;
 use crate::signals::{self, stat};
 use crate::terminal::Terminal;
 use anyhow::{Context, anyhow};
@@ -143,7 +144,7 @@ fn wait_for_guard(mut guard: Child, grace: Duration) -> i32 {
         return code;
     }
 
-    eprintln!("the guard process was killed; terminating the command");
+    note!("the guard process was killed; terminating the command");
     // A closed channel means that the lock is lost.
     let (_, closed) = channel();
     supervise(&mut Children::default(), &closed, grace);
@@ -187,7 +188,7 @@ pub(crate) fn main() -> Option<ExitCode> {
     Some(match result {
         Ok(code) => ExitCode::from(code as u8),
         Err(error) => {
-            eprintln!("error: {error:#}");
+            note!("error: {error:#}");
             ExitCode::from(2)
         }
     })
@@ -341,7 +342,7 @@ impl Children {
         while self.reap() {
             if let Err(refused) = signal_all(Signal::SIGKILL) {
                 let pids: Vec<String> = refused.iter().map(ToString::to_string).collect();
-                eprintln!(
+                note!(
                     "cannot terminate processes owned by another user; they are still running: {}",
                     pids.join(", ")
                 );

@@ -5,7 +5,7 @@ use crate::bytes::{as_text_pair, bytes_parser, quoted};
 use crate::input::read_input;
 use crate::reads::{Pages, Selection};
 use crate::requester::Requester;
-use crate::show::{escape_line, print, print_bytes, print_json, print_value};
+use crate::show::{escape_line, is_closed, print, print_bytes, print_json, print_value};
 use anyhow::ensure;
 use clap::Args;
 use kv_cluster::json::{KeyValue, key_value};
@@ -288,7 +288,9 @@ pub(crate) async fn list(
 ) -> Result<(), Failure> {
     let width = terminal_width().unwrap_or(usize::MAX);
     let mut pages = Pages::new(requester, selection);
-    while let Some(page) = pages.next().await? {
+    while !is_closed()
+        && let Some(page) = pages.next().await?
+    {
         for Pair { key, value, .. } in &page.pairs {
             if as_json {
                 print_json(&key_value(Some(key), Some(value)))?;

@@ -2,8 +2,10 @@
 
 use crate::Failure;
 use crate::output::{Output, is_stdout};
+use crate::problems::Problems;
 use crate::reads::{Pages, Selection};
 use crate::requester::Requester;
+use crate::show::{note, print};
 use clap::Args;
 use kv_cluster::protocol::Consistency;
 use kv_load::{
@@ -13,6 +15,7 @@ use labrpc::context;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::Instant;
 
 #[derive(Args)]
 pub(crate) struct Load {
@@ -74,6 +77,7 @@ impl Load {
         Plan {
             clients: self.clients,
             threads: self.threads,
+            connect_timeout: None,
             rate: self.rate,
             warm_up: self.warm_up,
             length: self.operations.map_or(Length::Time(self.time), Length::Operations),
@@ -101,14 +105,13 @@ impl Load {
     }
 
     /// Prints a message, using standard error if the results go to standard output.
-    fn print_message(&self, line: &str) {
+    fn print_message(&self, line: &str) -> Result<(), Failure> {
         let files = [&self.history, &self.json, &self.svg];
         if files.into_iter().flatten().any(|path| is_stdout(path)) {
-            eprintln!("{line}");
-        } else {
-            // The test and its files do not depend on these messages.
-            let _ = writeln!(std::io::stdout(), "{line}");
+            note!("{line}");
+            return Ok(());
         }
+        print(&format!("{line}\n"))
     }
 }
 
@@ -139,7 +142,8 @@ async fn require_unused_keys(requester: &Requester, work: &Workload) -> Result<(
 }
 
 pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failure> {
-    let plan = load.plan();
+    let mut plan = load.plan();
+    plan.check().map_err(|error| Failure::Usage(error.to_string()))?;
     if load.http && requester.options.tls.is_some() {
         let reason = "--http does not support TLS. Omit --http to use the native protocol";
         return Err(Failure::Usage(reason.to_owned()));
@@ -150,6 +154,11 @@ pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failu
     for path in [&load.json, &load.svg].into_iter().flatten().filter(|path| !path.exists()) {
         Output::create(path)?;
     }
+
+    // The clients connect on other threads, within the time that is left.
+    let deadline = requester.deadline_after(requester.timeout);
+    requester.wait_for_leader().await?;
+    plan.connect_timeout = Some(deadline - Instant::now());
 
     if load.history.is_some() && load.prefix.is_some() && load.mix != Mix::only(Kind::Put) {
         require_unused_keys(requester, &plan.work).await?;
@@ -192,27 +201,28 @@ async fn http_addresses(requester: &Requester) -> Result<Vec<String>, Failure> {
 
 /// Prints the report, and writes it in each format that the user has asked for.
 fn write_report(load: &Load, report: &Report) -> Result<(), Failure> {
-    load.print_message(&format!("\n{report}"));
+    let mut problems = Problems::default();
+    problems.check(load.print_message(&format!("\n{report}")));
     if let Some(path) = &load.json {
-        let json = serde_json::to_string_pretty(report)
-            .map_err(|error| Failure::Cluster(error.to_string()))?;
-        write(path, &(json + "\n"))?;
+        let json = serde_json::to_string_pretty(report).expect("a report is serializable");
+        problems.check(write(path, &(json + "\n")));
     }
     if let Some(path) = &load.svg {
-        let svg = kv_load::draw(report).map_err(|error| Failure::Cluster(format!("{error:#}")))?;
-        write(path, &svg)?;
+        let svg = kv_load::draw(report).map_err(|error| Failure::Cluster(format!("{error:#}")));
+        problems.check(svg.and_then(|svg| write(path, &svg)));
     }
-    Ok(())
+    problems.finish()
 }
 
 fn run(load: &Load, store: &impl Store, plan: &Plan) -> Result<Report, Failure> {
-    load.print_message(&plan.summary());
-    kv_load::run(store, plan, |second| load.print_message(&second.to_string())).map_err(|error| {
-        match error {
+    // The test and its files do not depend on these messages.
+    let _ = load.print_message(&plan.summary());
+    kv_load::run(store, plan, |second| drop(load.print_message(&second.to_string()))).map_err(
+        |error| match error {
             LoadError::Plan(_) | LoadError::History { .. } => Failure::Usage(error.to_string()),
             LoadError::Connect(_) | LoadError::Thread(_) => Failure::Cluster(error.to_string()),
-        }
-    })
+        },
+    )
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Failure> {

@@ -9,6 +9,9 @@
 //! Exit codes: 0 success, 1 negative result (for example a missing key), 2 usage error or access
 //! denied, 3 the cluster could not execute the command.
 
+// These macros panic if the stream is closed or full. Use `show` instead.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
 mod backup;
 mod bytes;
 mod cli;
@@ -23,6 +26,7 @@ mod load;
 mod lock;
 mod login;
 mod output;
+mod problems;
 mod reads;
 mod registration;
 mod requester;
@@ -43,6 +47,7 @@ mod users;
 
 use clap::Parser;
 use kv_cluster::Failure;
+use show::note;
 use std::process::ExitCode;
 use tokio::task::LocalSet;
 
@@ -54,15 +59,19 @@ fn main() -> ExitCode {
     let arguments = cli::Arguments::parse();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let result = match runtime {
-        Ok(runtime) => LocalSet::new().block_on(&runtime, cli::run(arguments)),
+        Ok(runtime) => {
+            let result = LocalSet::new().block_on(&runtime, cli::run(arguments));
+            // Dropping it would wait for a host name that is still being resolved.
+            runtime.shutdown_background();
+            result
+        }
         Err(error) => Err(Failure::Cluster(format!("cannot start the runtime: {error}"))),
     };
-    let (code, message) = match result {
-        Ok(()) => return ExitCode::SUCCESS,
-        Err(Failure::No(message)) => (1, message),
-        Err(Failure::Usage(message)) => (2, format!("error: {message}")),
-        Err(Failure::Cluster(message)) => (3, format!("error: {message}")),
-    };
-    eprintln!("{message}");
-    ExitCode::from(code)
+
+    let Err(failure) = result else { return ExitCode::SUCCESS };
+    match &failure {
+        Failure::No(message) => note!("{message}"),
+        Failure::Usage(message) | Failure::Cluster(message) => note!("error: {message}"),
+    }
+    ExitCode::from(problems::exit_code(&failure))
 }

@@ -1,6 +1,8 @@
 //! The connection to the cluster, and the requests that several commands share.
 
 use crate::Failure;
+use crate::show::note;
+use futures::future::try_join_all;
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{ClusterError, NodeClient, Options, StoreClient, resolve_server_name};
 use kvclient::{KvClient, KvError, Patience};
@@ -39,7 +41,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 impl Requester {
     pub(crate) fn new(servers: Vec<String>, options: Options) -> Requester {
         let store = StoreClient {
-            notify: |message| eprintln!("{message}"),
+            notify: |message| note!("{message}"),
             ..StoreClient::new(servers, options)
         };
         Requester {
@@ -52,10 +54,27 @@ impl Requester {
 
     /// Returns a requester with the same servers, login and deadline.
     pub(crate) fn with_new_connections(&self) -> Requester {
-        let addresses = self.cluster.nodes().iter().map(|(address, _)| address.clone());
-        let other = Requester::new(addresses.collect(), self.options.clone());
+        self.with_servers(self.cluster.nodes().iter().map(|(address, _)| address.clone()).collect())
+    }
+
+    fn with_servers(&self, addresses: Vec<String>) -> Requester {
+        let other =
+            Requester::new(addresses, Options { timeout: self.timeout, ..self.options.clone() });
         other.set_time_left(self.cluster.time_left());
         other
+    }
+
+    /// Waits until a member knows a leader. This completes connecting for a command whose requests
+    /// use other connections.
+    pub(crate) async fn wait_for_leader(&self) -> Result<(), Failure> {
+        let members = self.connect(async || self.cluster.members().await).await?;
+        let has_leader = async |node: &NodeClient| {
+            let status = node.status(context()).await?;
+            Ok(status.leader.ok_or(NodeError::NoLeader))
+        };
+        self.with_servers(members.into_values().collect()).ask(has_leader).await?;
+        self.cluster.mark_connected();
+        Ok(())
     }
 
     /// Returns whether a majority of the servers is available. If not, a stale read may miss
@@ -116,7 +135,8 @@ impl Requester {
             }
         };
         let has_failed = |result: &Result<_, _>| matches!(result, Ok(Err(_)));
-        let (result, is_full) = self.diagnose(write, has_failed, self.cluster.is_full()).await;
+        let (result, is_full) =
+            self.diagnose(write, has_failed, async || self.cluster.is_full().await).await;
         let outcome = result?.map_err(|error| write_failure(error, is_full == Some(true)))?;
 
         match outcome {
@@ -144,17 +164,20 @@ impl Requester {
         })
     }
 
-    /// Converts the result of a write, and names a full store as the cause of a refusal.
-    pub(crate) async fn explain<T>(&self, result: Result<T, KvError>) -> Result<T, Failure> {
-        match result {
-            Ok(value) => Ok(value),
-            Err(error) => Err(write_failure(error, self.cluster.is_full().await)),
-        }
+    /// Converts the error of a write, and names a full store as the cause of a refusal.
+    pub(crate) async fn explain(&self, error: KvError) -> Failure {
+        write_failure(error, self.cluster.is_full().await)
     }
 
-    /// Returns a client whose writes are applied at most once.
-    pub(crate) async fn client(&self) -> Result<KvClient, Failure> {
-        self.as_one_request(self.connect(async || self.cluster.client(self.timeouts()).await)).await
+    /// Returns clients whose writes are applied at most once.
+    pub(crate) async fn clients(&self, count: usize) -> Result<Vec<KvClient>, Failure> {
+        let create =
+            async || try_join_all((0..count).map(|_| self.cluster.client(self.timeouts()))).await;
+        let mut clients = self.connect(create).await?;
+        self.wait_for_leader().await?;
+        // Otherwise each would wait for a server again, with a timeout of its own.
+        clients.iter_mut().for_each(KvClient::assume_ready);
+        Ok(clients)
     }
 
     /// Repeats a step that fails if no server accepts the client, until the deadline.

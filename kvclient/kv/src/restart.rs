@@ -9,7 +9,7 @@ use crate::cluster::{
     POLL_INTERVAL, StopPermit, leader_status, replace_leader, request_stop_permit,
 };
 use crate::requester::Requester;
-use crate::show::{escape_line, report};
+use crate::show::{confirm, escape_line};
 use anyhow::{anyhow, bail};
 use kv_cluster::protocol::{Member, NodeStatus};
 use kv_cluster::{Cluster, Options, describe_rpc_error};
@@ -57,11 +57,11 @@ pub(crate) async fn restart(
         let result = restart.run(command, needs_downtime).await;
         let version =
             result.map_err(|error| restart_failure(error, member, &members[index + 1..]))?;
-        report(&format!(
+        confirm(&format!(
             "restarted {}, which runs version {}\n",
             member.server,
             escape_line(&version)
-        ))?;
+        ));
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use crate::requester::Requester;
-use crate::show::print;
+use crate::show::{confirm, note};
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus, Step};
 use labrpc::context;
 use raftlab_types::Server;
@@ -46,15 +46,15 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
     };
     let Progress { finished, lagging } = repeat_until(requester, request, target).await?;
 
-    print(&format!("{outcome} on {}\n", join_names(&finished)))?;
+    confirm(&format!("{outcome} on {}\n", join_names(&finished)));
     if !lagging.is_empty() {
-        print(&format!(
+        confirm(&format!(
             "not responding: {}. A server catches up when it starts\n",
             join_names(&lagging)
-        ))?;
+        ));
     }
     if !finish {
-        eprintln!(
+        note!(
             "Give every client a server's new ca.pem, and a new certificate. To create one, move \
              any old NAME.pem and NAME-key.pem out of that server's certificate directory, and \
              run: kv tls client DIR NAME\nThen run: kv cluster rotate-ca --finish"

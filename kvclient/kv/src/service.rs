@@ -2,10 +2,12 @@
 
 use crate::Failure;
 use crate::leased_command;
+use crate::problems::{Problems, prefixed};
 use crate::registration::Registration;
 use crate::requester::Requester;
-use crate::show::{escape_line, print, print_json};
+use crate::show::{confirm, escape_line, is_closed, print, print_json};
 use clap::{Args, Subcommand};
+use futures::{StreamExt, stream};
 use kv_cluster::NodeClient;
 use kv_cluster::lease::with_lease;
 use kv_cluster::protocol::{Consistency, Events, NodeError};
@@ -13,7 +15,11 @@ use kv_cluster::services::{self, key, keys, parse_key, validate_name};
 use kv_store::{Done, Event, Keys, LeaseId, Pair, Read, Revision};
 use labrpc::context;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How many leases are renewed at once.
+const CONCURRENT_RENEWALS: usize = 64;
 
 #[derive(Subcommand)]
 pub(crate) enum ServiceCommand {
@@ -71,10 +77,6 @@ pub(crate) struct Addresses {
     addresses: Vec<String>,
 }
 
-fn not_registered_error(name: &str, address: &str) -> Failure {
-    Failure::No(services::not_registered_message(name, address))
-}
-
 /// Returns the registered addresses among these keys, and the revision of the read.
 async fn read_registrations(
     requester: &Requester,
@@ -107,60 +109,106 @@ async fn register(
     Ok(revision)
 }
 
+/// Registers all addresses that the cluster accepts.
+async fn register_all(
+    requester: &Requester,
+    Addresses { name, addresses }: &Addresses,
+    ttl: u32,
+) -> Result<(), Failure> {
+    let lease = requester.grant(ttl).await?;
+    match register(requester, name, addresses, lease).await {
+        // One address that is refused fails the whole transaction.
+        Err(Failure::Usage(_)) if addresses.len() > 1 => {
+            let register_one = async |address: &String| {
+                register(requester, name, std::slice::from_ref(address), lease).await.map(drop)
+            };
+            Problems::for_each(addresses, register_one).await
+        }
+        result => result.map(drop),
+    }
+}
+
 async fn renew(
     requester: &Requester,
     Addresses { name, addresses }: &Addresses,
 ) -> Result<(), Failure> {
-    // Find the lease of each address.
+    // Group the addresses by lease. Those that were registered together share one.
     let (_, pairs) = read_registrations(requester, keys(Some(name)), Consistency::Strong).await?;
-    let mut leases = Vec::new();
+    let mut missing = Vec::new();
+    let mut leases: BTreeMap<LeaseId, Vec<&str>> = BTreeMap::new();
     for address in addresses {
         let key = key(name, address);
-        let pair = pairs.iter().find(|pair| *pair.key == *key.as_bytes());
-        leases.push(pair.ok_or_else(|| not_registered_error(name, address))?.lease);
-    }
-
-    // Renew each lease once. Addresses that were registered together share one.
-    let mut ids = leases.clone();
-    ids.sort_unstable();
-    ids.dedup();
-    let seconds = requester.ask(async |node| node.renew(context(), ids.clone()).await).await?;
-
-    // A lease that has expired since the read has 0 seconds left.
-    let seconds_left: BTreeMap<&LeaseId, &i64> = ids.iter().zip(&seconds).collect();
-    for (address, lease) in addresses.iter().zip(&leases) {
-        if seconds_left.get(lease).is_none_or(|left| **left == 0) {
-            return Err(not_registered_error(name, address));
+        match pairs.iter().find(|pair| *pair.key == *key.as_bytes()) {
+            Some(pair) => leases.entry(pair.lease).or_default().push(address),
+            None => missing.push(address.as_str()),
         }
     }
-    print(&format!("{} s\n", seconds.iter().min().copied().unwrap_or_default()))
+
+    // Use one request for each lease, because it fails as a whole if a permission is missing.
+    let renewals = stream::iter(leases.keys().map(|lease| requester.renew(*lease)));
+    let results: Vec<_> = renewals.buffered(CONCURRENT_RENEWALS).collect().await;
+    let mut problems = Problems::default();
+    let mut seconds_left = Vec::new();
+    for (addresses, result) in leases.values().zip(results) {
+        if let Err(Failure::No(_)) = result {
+            // The lease has expired since the read.
+            missing.extend(addresses);
+            continue;
+        }
+        let subject = format!("{}: ", addresses.join(", "));
+        seconds_left.extend(problems.check(result.map_err(|error| prefixed(error, &subject))));
+    }
+
+    if let Some(seconds) = seconds_left.iter().min() {
+        confirm(&format!("{seconds} s\n"));
+    }
+    if !missing.is_empty() {
+        problems.add(Failure::No(services::not_registered_message(name, &missing.join(", "))));
+    }
+    problems.finish()
 }
 
 async fn deregister(
     requester: &Requester,
     Addresses { name, addresses }: &Addresses,
 ) -> Result<(), Failure> {
-    let mut missing = Vec::new();
-    for address in addresses {
-        let announce = async |node: &NodeClient| {
-            let announcement = services::announce_deregistration(name, address);
-            Ok(match node.execute(context(), announcement).await? {
-                // A full store still accepts the deletion, and a denial should name the deletion.
-                Ok(_) | Err(NodeError::NoSpace | NodeError::Auth(_)) => Ok(()),
-                Err(error) => Err(error),
-            })
-        };
-        requester.ask(announce).await?;
-
-        let answer = requester.execute(&services::deregister(name, address)).await?;
-        if answer.done == Done::Delete(0, Vec::new()) {
-            missing.push(address.as_str());
+    // An address that is named twice would be missing the second time.
+    let addresses = Vec::from_iter(BTreeSet::from_iter(addresses.iter().cloned()));
+    let missing = RefCell::new(Vec::new());
+    let deregister_one = async |address: &String| {
+        if !deregister_address(requester, name, address).await? {
+            missing.borrow_mut().push(address.clone());
         }
-    }
+        Ok(())
+    };
+    let mut problems = Problems::default();
+    problems.check(Problems::for_each(&addresses, deregister_one).await);
+
+    let missing = missing.into_inner();
     if !missing.is_empty() {
-        return Err(Failure::No(format!("{name} was not registered at {}", missing.join(", "))));
+        problems.add(Failure::No(format!("{name} was not registered at {}", missing.join(", "))));
     }
-    Ok(())
+    problems.finish()
+}
+
+/// Returns whether the address was registered.
+async fn deregister_address(
+    requester: &Requester,
+    name: &str,
+    address: &str,
+) -> Result<bool, Failure> {
+    let announce = async |node: &NodeClient| {
+        let announcement = services::announce_deregistration(name, address);
+        Ok(match node.execute(context(), announcement).await? {
+            // A full store still accepts the deletion, and a denial should name the deletion.
+            Ok(_) | Err(NodeError::NoSpace | NodeError::Auth(_)) => Ok(()),
+            Err(error) => Err(error),
+        })
+    };
+    requester.ask(announce).await?;
+
+    let answer = requester.execute(&services::deregister(name, address)).await?;
+    Ok(answer.done != Done::Delete(0, Vec::new()))
 }
 
 async fn list(
@@ -199,7 +247,7 @@ async fn watch(requester: &Requester, name: Option<&str>) -> Result<(), Failure>
     }
 
     let mut from = revision + 1;
-    loop {
+    while !is_closed() {
         let Events { events, next } = requester.next_events(&keys(name), from).await?;
         from = next;
         for event in &events {
@@ -211,6 +259,7 @@ async fn watch(requester: &Requester, name: Option<&str>) -> Result<(), Failure>
             }
         }
     }
+    Ok(())
 }
 
 /// Runs a subcommand. Returns the exit code of the child program, if there is one.
@@ -244,8 +293,7 @@ pub(crate) async fn main(
             .await;
         }
         ServiceCommand::Register { addresses, ttl } => {
-            let lease = requester.grant(ttl).await?;
-            register(requester, &addresses.name, &addresses.addresses, lease).await?;
+            register_all(requester, &addresses, ttl).await?
         }
         ServiceCommand::Renew(addresses) => renew(requester, &addresses).await?,
         ServiceCommand::Deregister(addresses) => deregister(requester, &addresses).await?,

@@ -1,33 +1,54 @@
-//! Prints keys and values.
+//! Prints results and messages.
+//!
+//! Invariant: a reader that exits early neither interrupts a command nor changes its exit code.
 
 use crate::Failure;
 use serde::Serialize;
 use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Prints to standard output. If the reader has closed it, the command ends without an error.
+/// Whether the reader of standard output has closed it.
+static IS_CLOSED: AtomicBool = AtomicBool::new(false);
+
+/// Like `eprintln!`, which panics if nobody reads standard error or its disk is full.
+macro_rules! note {
+    ($($arguments:tt)*) => {{
+        use std::io::Write as _;
+        let _ = writeln!(std::io::stderr(), $($arguments)*);
+    }};
+}
+pub(crate) use note;
+
+/// Prints a result that the user has asked for, so the command fails if it cannot be written.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
     print_bytes(text.as_bytes())
 }
 
 /// Like [`print`], for arbitrary bytes.
 pub(crate) fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
-    write(bytes, || std::process::exit(0))
-}
-
-/// Like [`print`], for a command whose work or exit code matters even if the reader has exited.
-pub(crate) fn report(text: &str) -> Result<(), Failure> {
-    write(text.as_bytes(), || {})
-}
-
-fn write(bytes: &[u8], on_closed: fn()) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
-    if let Err(error) = out.write_all(bytes).and_then(|()| out.flush()) {
-        if error.kind() != ErrorKind::BrokenPipe {
+    match out.write_all(bytes).and_then(|()| out.flush()) {
+        Ok(()) => {}
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => {
+            IS_CLOSED.store(true, Ordering::Relaxed);
+        }
+        Err(error) => {
             return Err(Failure::Usage(format!("cannot write to standard output: {error}")));
         }
-        on_closed();
     }
     Ok(())
+}
+
+/// Prints what the command has done, which remains true if it cannot be written.
+pub(crate) fn confirm(text: &str) {
+    if let Err(error) = print(text) {
+        note!("warning: {error}\n{}", text.trim_end());
+    }
+}
+
+/// Returns whether printing more is pointless, because the reader has exited.
+pub(crate) fn is_closed() -> bool {
+    IS_CLOSED.load(Ordering::Relaxed)
 }
 
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {

@@ -6,7 +6,7 @@
 
 use crate::Failure;
 use crate::requester::Requester;
-use crate::show::{escape_line, report, table};
+use crate::show::{confirm, escape_line, print, print_json, table};
 use bytesize::ByteSize;
 use futures::future::join_all;
 use kv_cluster::NodeClient;
@@ -60,19 +60,21 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
     }
     let Survey { reports, leader } = survey;
 
-    if as_json {
-        report(&(serde_json::to_string(&reports).expect("reports are serializable") + "\n"))?;
-    } else {
-        report(&table(&rows(&reports)))?;
-        for reason in reports.iter().flat_map(problem_messages) {
-            report(&format!("\n{}\n", escape_line(&reason)))?;
-        }
-    }
-
+    // The cluster's failure matters more than that of the output.
+    let printed = if as_json { print_json(&reports) } else { print_reports(&reports) };
     let voters: Vec<&ServerReport> = reports.iter().filter(|report| report.votes).collect();
     let leader = check_accepts_writes(&voters, leader)?;
+    printed?;
     if !as_json {
         print_tolerance(&voters, leader)?;
+    }
+    Ok(())
+}
+
+fn print_reports(reports: &[ServerReport]) -> Result<(), Failure> {
+    print(&table(&rows(reports)))?;
+    for reason in reports.iter().flat_map(problem_messages) {
+        print(&format!("\n{}\n", escape_line(&reason)))?;
     }
     Ok(())
 }
@@ -110,7 +112,7 @@ fn check_accepts_writes(
 fn print_tolerance(voters: &[&ServerReport], leader: Server) -> Result<(), Failure> {
     let health = cluster_health(voters);
     for (first, second) in &health.conflicts {
-        report(&format!(
+        print(&format!(
             "\n{first} and {second} reject each other, so they cannot form a quorum together.\n"
         ))?;
     }
@@ -120,7 +122,7 @@ fn print_tolerance(voters: &[&ServerReport], leader: Server) -> Result<(), Failu
         1 => "and tolerates 1 server failure".to_owned(),
         count => format!("and tolerates {count} server failures"),
     };
-    report(&format!("\nThe leader is {leader}. The cluster accepts writes {tolerance}.\n"))
+    print(&format!("\nThe leader is {leader}. The cluster accepts writes {tolerance}.\n"))
 }
 
 /// Returns the healthy servers, and the pairs that reject each other.
@@ -415,5 +417,6 @@ fn format_size(bytes: u64) -> String {
 
 pub(crate) async fn snapshot(requester: &Requester) -> Result<(), Failure> {
     let index = requester.ask(async |node| node.snapshot(context()).await).await?;
-    report(&format!("took a snapshot up to index {index}\n"))
+    confirm(&format!("took a snapshot up to index {index}\n"));
+    Ok(())
 }

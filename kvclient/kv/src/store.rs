@@ -2,9 +2,10 @@
 
 use crate::Failure;
 use crate::bytes::{bytes_parser, quoted};
+use crate::problems::prefixed;
 use crate::reads::empty_transaction;
 use crate::requester::Requester;
-use crate::show::{escape_line, print, print_json};
+use crate::show::{confirm, escape_line, is_closed, note, print, print_json};
 use clap::Args;
 use kv_cluster::auth::keys_with_prefix;
 use kv_cluster::protocol::{Consistency, Events, MAX_REQUEST_BYTES};
@@ -45,13 +46,14 @@ pub(crate) async fn txn(requester: &Requester, text: String) -> Result<(), Failu
     };
     let txn = json::parse_transaction(&text).map_err(|error| Failure::Usage(error.to_string()))?;
     let answer = requester.execute(&Command::Do(Operation::Txn(txn))).await?;
-    print_json(&json::answer(&answer))?;
-    match answer.done {
-        Done::Txn(false, _) => {
-            Err(Failure::No("the transaction's conditions were not met".to_owned()))
+    let printed = print_json(&json::answer(&answer));
+    if let Done::Txn(false, _) = answer.done {
+        if let Err(error) = printed {
+            note!("warning: {error}");
         }
-        _ => Ok(()),
+        return Err(Failure::No("the transaction's conditions were not met".to_owned()));
     }
+    printed.map_err(|error| prefixed(error, "the transaction succeeded, but its result is lost: "))
 }
 
 /// Returns a key/value pair as of the given revision.
@@ -77,7 +79,8 @@ pub(crate) async fn delete_all(
     let delete = Delete { keys: selection.keys(), previous: false };
     let answer = requester.execute(&Command::Do(Operation::Delete(delete))).await?;
     let Done::Delete(count, _) = answer.done else { unreachable!("a deletion returns a count") };
-    print(&format!("{count} deleted\n"))
+    confirm(&format!("{count} deleted\n"));
+    Ok(())
 }
 
 /// Discards all revisions before the given revision, which defaults to the current one.
@@ -102,10 +105,11 @@ pub(crate) async fn compact(
         Err(CommandError::Compacted(_)) if before.is_none() => {}
         Err(error) => return Err(error.into()),
     }
-    print(&format!("compacted revisions before {revision}\n"))
+    confirm(&format!("compacted revisions before {revision}\n"));
+    Ok(())
 }
 
-/// Prints events until interrupted.
+/// Prints events until interrupted, or until the reader exits.
 pub(crate) async fn watch(
     requester: &Requester,
     selection: &KeySelection,
@@ -125,6 +129,9 @@ pub(crate) async fn watch(
                 print(&event_line(event))?;
             }
         }
+        if is_closed() {
+            return Ok(());
+        }
         page = requester.next_events(&keys, next).await?;
     }
 }
@@ -142,7 +149,11 @@ fn event_line(event: &Event) -> String {
 pub(crate) async fn keep_alive(requester: &Requester, lease: LeaseId) -> Result<(), Failure> {
     let mut seconds = requester.renew(lease).await?;
     loop {
-        print(&format!("{seconds} s\n"))?;
+        confirm(&format!("{seconds} s\n"));
+        if is_closed() {
+            let reason = "stopped renewing the lease: standard output was closed";
+            return Err(Failure::Usage(reason.to_owned()));
+        }
         // Renew again after a third of the TTL, which leaves time for retries.
         tokio::time::sleep(Duration::from_secs(seconds.unsigned_abs()) / 3).await;
         // A lease survives an outage of any length, because a new leader resets its TTL.

@@ -1,8 +1,9 @@
 //! `kv tls`: creates and renews a cluster's certificates.
 
 use crate::Failure;
-use crate::show::print;
-use kv_cluster::certificates::{self, Holder, current_year, holders, make};
+use crate::problems::Problems;
+use crate::show::{confirm, note};
+use kv_cluster::certificates::{self, Holder, current_year, holder_names, make};
 use kv_cluster::tls::Authority;
 use raftlab_types::Server;
 use std::io;
@@ -35,8 +36,8 @@ pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
     }
 
     let holder = Holder { name: user.to_owned(), server: false, hosts: Vec::new() };
-    print_paths(&make(folder, &[holder], current_year()).map_err(usage)?)?;
-    eprintln!(
+    print_paths(&create(folder, &holder)?);
+    note!(
         "Give the user these two files and ca.pem. To use them: kv --tls DIR --user {user} status"
     );
     Ok(())
@@ -46,26 +47,65 @@ pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
 /// first two are kept if they exist.
 pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Result<(), Failure> {
     let mut holders = parse_servers(servers)?;
-    let mut names_without_hosts = Vec::new();
-    for holder in &mut holders {
-        if holder.hosts.is_empty() {
-            names_without_hosts.push(holder.name.clone());
-        }
-        add_loopback_names(holder);
-    }
     if !folder.join(format!("{CLIENT_NAME}.pem")).exists() {
         let client = Holder { name: CLIENT_NAME.to_owned(), server: false, hosts: Vec::new() };
         holders.insert(0, client);
     }
 
-    let created = make(folder, &holders, current_year()).map_err(usage)?;
-    print_paths(&created)?;
-    if let Some(owner) = owner {
-        chown_files(&created, owner)?;
+    let mut created = make(folder, &[], current_year()).map_err(usage)?;
+    let mut problems = Problems::default();
+    let mut names_without_hosts = Vec::new();
+    for mut holder in holders {
+        let lacks_hosts = holder.server && holder.hosts.is_empty();
+        if holder.server {
+            add_loopback_names(&mut holder);
+        }
+        if let Some(files) = problems.check(create(folder, &holder)) {
+            created.extend(files);
+            if lacks_hosts {
+                names_without_hosts.push(holder.name);
+            }
+        }
     }
 
-    let folder = folder.display();
-    eprintln!(
+    print_paths(&created);
+    if let Some(owner) = owner {
+        for file in created.iter().filter(|file| !file.ends_with("ca-key.pem")) {
+            problems.check(change_owner(file, owner));
+        }
+    }
+    if !created.is_empty() {
+        print_next_steps(folder, &names_without_hosts);
+    }
+    problems.finish()
+}
+
+/// Creates a holder's certificate and key, and returns their paths.
+fn create(folder: &Path, holder: &Holder) -> Result<Vec<PathBuf>, Failure> {
+    let certificate = holder.certificate_path(folder);
+    if certificate.exists() {
+        // Only servers can be named.
+        let name = if holder.server { format!(" {}", holder.name) } else { String::new() };
+        return Err(Failure::Usage(format!(
+            "{} already exists. To renew it, run `kv tls renew {}{name}`",
+            certificate.display(),
+            shell_word(folder)
+        )));
+    }
+    let key = holder.key_path(folder);
+    if key.exists() {
+        return Err(Failure::Usage(format!(
+            "cannot create {}: its key already exists. Move {} out of the directory first",
+            certificate.display(),
+            key.display()
+        )));
+    }
+    make(folder, std::slice::from_ref(holder), current_year()).map_err(usage)
+}
+
+fn print_next_steps(folder: &Path, names_without_hosts: &[String]) {
+    let folder = shell_word(folder);
+    note!(
         "Each server needs ca.pem and its own two files: --security-authority, \
          --security-certificate, --security-key.\nTo use `kv` with this cluster: kv --tls {folder} \
          status. Do not store ca-key.pem on a server: anyone who has it can create valid \
@@ -74,62 +114,92 @@ pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Res
     if !names_without_hosts.is_empty() {
         let servers: Vec<_> =
             names_without_hosts.iter().map(|name| format!("{name}=ADDRESS")).collect();
-        eprintln!(
+        note!(
             "warning: no address given for {}, so https:// works only from localhost. To add an \
              address: kv tls renew {folder} {}",
             names_without_hosts.join(", "),
             servers.join(" ")
         );
     }
-    Ok(())
 }
 
 /// Renews the certificates of these servers, or all certificates in the directory.
 pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
-    let mut existing = holders(folder).map_err(|error| {
-        Failure::Usage(format!("{error}. To create certificates, run `kv tls init DIR SERVER...`"))
-    })?;
     let requested = parse_servers(servers)?;
+    let authority = open_authority(folder)?;
+
+    let mut results = Vec::new();
+    let mut problems = Problems::default();
+    if requested.is_empty() {
+        let names = holder_names(folder).map_err(usage)?;
+        problems.check(extend_authority(folder, &authority).map_err(usage));
+        results.extend(names.iter().map(|name| renew_one(folder, name, &[])));
+    }
     for (holder, argument) in requested.iter().zip(servers) {
-        if !existing.iter().any(|current| current.name == holder.name) {
-            return Err(Failure::Usage(format!(
-                "no certificate for {0} in {1}. To create it, run `kv tls init {1} {argument}`",
+        if holder.certificate_path(folder).exists() {
+            results.push(renew_one(folder, &holder.name, &holder.hosts));
+        } else {
+            problems.add(Failure::Usage(format!(
+                "no certificate for {} in {}. To create it, run `kv tls init {} {argument}`",
                 holder.name,
-                folder.display()
+                folder.display(),
+                shell_word(folder)
             )));
         }
     }
 
-    // Renew only the requested certificates, or all if none is named.
-    if requested.is_empty() {
-        extend_authority(folder).map_err(usage)?;
-    } else {
-        existing.retain(|current| requested.iter().any(|holder| holder.name == current.name));
+    let renewed: Vec<_> = results.into_iter().filter_map(|result| problems.check(result)).collect();
+    print_paths(&renewed);
+    if !renewed.is_empty() {
+        note!(
+            "The keys are unchanged. Replace each server's old certificate with the new one. It \
+             takes effect for new connections without a restart, except under systemd."
+        );
+    }
+    problems.finish()
+}
+
+/// Renews one certificate, and returns its path. It keeps its hosts unless new ones are given.
+fn renew_one(folder: &Path, name: &str, hosts: &[String]) -> Result<PathBuf, Failure> {
+    let mut holder = Holder::read(folder, name).map_err(|error| {
+        Failure::Usage(format!(
+            "{error}. Restore it, or move it and its key out of the directory; `kv tls init` and \
+             `kv tls client` create new ones"
+        ))
+    })?;
+    if !hosts.is_empty() {
+        holder = Holder { server: true, hosts: hosts.to_vec(), ..holder };
+        add_loopback_names(&mut holder);
     }
 
-    // A certificate keeps its hosts unless new ones are given.
-    for mut replacement in requested.into_iter().filter(|holder| !holder.hosts.is_empty()) {
-        add_loopback_names(&mut replacement);
-        for current in existing.iter_mut().filter(|current| current.name == replacement.name) {
-            *current = replacement.clone();
+    if !holder.key_path(folder).exists() {
+        return certificates::renew_without_key(folder, &holder, current_year()).map_err(usage);
+    }
+    let path = holder.certificate_path(folder);
+    certificates::renew(folder, &[holder], current_year()).map_err(usage)?;
+    Ok(path)
+}
+
+fn open_authority(folder: &Path) -> Result<Authority, Failure> {
+    let certificate = folder.join("ca.pem");
+    let key = folder.join("ca-key.pem");
+    Authority::open(&certificate, &key).map_err(|error| {
+        if certificate.exists() || key.exists() {
+            return usage(error);
         }
-    }
-
-    print_paths(&certificates::renew(folder, &existing, current_year()).map_err(usage)?)?;
-    eprintln!(
-        "The keys are unchanged. Replace each server's old certificate with the new one. It takes \
-         effect for new connections without a restart, except under systemd."
-    );
-    Ok(())
+        Failure::Usage(format!(
+            "{error}. Specify the directory with the CA's files, or create a new CA with `kv tls \
+             init DIR SERVER...`"
+        ))
+    })
 }
 
 /// Extends a CA that raftlab generated, because clients reject certificates whose CA has expired.
-fn extend_authority(folder: &Path) -> io::Result<()> {
+fn extend_authority(folder: &Path, authority: &Authority) -> io::Result<()> {
     let path = folder.join("ca.pem");
-    let authority = Authority::open(&path, &folder.join("ca-key.pem"))?;
     if authority.is_generated() && certificates::is_due(&path, current_year())? {
         certificates::renew_authority(folder, current_year())?;
-        eprintln!("Renewed ca.pem. Give it to all servers and clients before the old one expires.");
+        note!("Renewed ca.pem. Give it to all servers and clients before the old one expires.");
     }
     Ok(())
 }
@@ -138,11 +208,14 @@ fn usage(error: io::Error) -> Failure {
     Failure::Usage(error.to_string())
 }
 
-fn print_paths(files: &[PathBuf]) -> Result<(), Failure> {
-    for file in files {
-        print(&format!("{}\n", file.display()))?;
-    }
-    Ok(())
+fn print_paths(files: &[PathBuf]) {
+    confirm(&files.iter().map(|file| format!("{}\n", file.display())).collect::<String>());
+}
+
+/// Formats a path for a command that the user may paste into a shell.
+fn shell_word(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    shlex::try_quote(&text).expect("a path contains no NUL").into_owned()
 }
 
 fn parse_servers(arguments: &[String]) -> Result<Vec<Holder>, Failure> {
@@ -187,22 +260,18 @@ fn add_loopback_names(server: &mut Holder) {
     }
 }
 
-/// Changes the owner of all files except the CA's private key.
 #[cfg(unix)]
-fn chown_files(files: &[PathBuf], owner: u32) -> Result<(), Failure> {
-    for file in files.iter().filter(|file| !file.ends_with("ca-key.pem")) {
-        std::os::unix::fs::chown(file, Some(owner), None).map_err(|error| {
-            Failure::Usage(format!(
-                "all files were created, but the owner of {} cannot be changed to {owner}: \
-                 {error}. Run as root: chown {owner} FILE",
-                file.display()
-            ))
-        })?;
-    }
-    Ok(())
+fn change_owner(file: &Path, owner: u32) -> Result<(), Failure> {
+    std::os::unix::fs::chown(file, Some(owner), None).map_err(|error| {
+        Failure::Usage(format!(
+            "created {}, but cannot change its owner: {error}. Run as root: chown {owner} {}",
+            file.display(),
+            shell_word(file)
+        ))
+    })
 }
 
 #[cfg(not(unix))]
-fn chown_files(_: &[PathBuf], _: u32) -> Result<(), Failure> {
+fn change_owner(_: &Path, _: u32) -> Result<(), Failure> {
     Ok(())
 }

@@ -1,11 +1,12 @@
 //! `kv export` and `kv import`.
 
 use crate::Failure;
-use crate::bytes::as_text_pair;
+use crate::bytes::{as_text_pair, quoted};
 use crate::keys::validate_pair;
 use crate::output::{Output, is_stdout};
 use crate::reads::{Pages, Selection};
 use crate::requester::Requester;
+use crate::show::note;
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 use kv_cluster::protocol::{Consistency, Pairs, TEXT_ONLY_MESSAGE};
@@ -13,7 +14,8 @@ use kv_cluster::transfer::{
     AnyEntry, Batch, BinaryBatch, Entry, Export, Format, ReadError, SkippedKeys,
 };
 use kv_store::Pair;
-use kvclient::{KvClient, KvError};
+use kvclient::KvClient;
+use std::cell::{Cell, OnceCell};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
@@ -53,7 +55,7 @@ pub(crate) async fn export(
     let name = out.name.clone();
     out.finish()?;
     if !is_stdout(path) {
-        eprintln!("exported {} to {name}", format_key_count(count));
+        note!("exported {} to {name}", format_key_count(count));
     }
     if may_miss_writes {
         let reason = "a majority of the servers did not respond, so the export may be missing \
@@ -134,15 +136,14 @@ pub(crate) async fn import(
             return Err(Failure::Usage(reason.to_owned()));
         }
     };
-    let (name, input) = open(file, format)?;
+    let (name, input) = requester.wait_for_input(|| open(file, format))?;
     let (sender, mut batches) = mpsc::channel(2);
     // Not a blocking task: after an error, the runtime would wait for it until the input ends.
     std::thread::spawn(move || kv_cluster::transfer::send_all(input, format, &sender));
 
-    let mut import = Import { requester, clients: Vec::new(), skipped: SkippedKeys::default() };
-    for _ in 0..IMPORT_CLIENTS {
-        import.clients.push(requester.client().await?);
-    }
+    let clients = requester.clients(IMPORT_CLIENTS).await?;
+    let mut import =
+        Import { requester, clients, skipped: SkippedKeys::default(), refused: Refused::default() };
 
     let mut count = 0;
     while let Some(batch) = batches.recv().await {
@@ -164,13 +165,13 @@ pub(crate) async fn import(
         })?;
     }
 
-    let Import { clients, skipped, .. } = import;
+    let Import { clients, skipped, refused, .. } = import;
     join_all(clients.into_iter().map(|client| requester.cluster.release_client(client))).await;
-    eprintln!("imported {} from {name}", format_key_count(count));
+    note!("imported {} from {name}", format_key_count(count));
     if skipped.count > 0 {
-        eprintln!("{skipped}");
+        note!("{skipped}");
     }
-    Ok(())
+    refused.finish()
 }
 
 /// Returns the format implied by a file name, or `None` for a stream.
@@ -192,6 +193,28 @@ struct Import<'a> {
     /// client.
     clients: Vec<KvClient>,
     skipped: SkippedKeys,
+    refused: Refused,
+}
+
+/// The keys that the cluster has refused, for example for lack of a permission.
+#[derive(Default)]
+struct Refused {
+    count: Cell<u64>,
+    /// The first key, and the reason.
+    example: OnceCell<String>,
+}
+
+impl Refused {
+    fn add(&self, key: &[u8], reason: &Failure) {
+        self.count.set(self.count.get() + 1);
+        self.example.get_or_init(|| format!("{}: {reason}", quoted(key)));
+    }
+
+    fn finish(self) -> Result<(), Failure> {
+        let Some(example) = self.example.into_inner() else { return Ok(()) };
+        let count = format_key_count(self.count.get());
+        Err(Failure::Usage(format!("cannot import {count}, including {example}")))
+    }
 }
 
 impl Import<'_> {
@@ -211,9 +234,10 @@ impl Import<'_> {
         }
 
         let count = (plain.len() + binary.len()) as u64;
+        let refused_before = self.refused.count.get();
         self.put_texts(&plain).await?;
         self.put_binary(binary).await?;
-        Ok(count)
+        Ok(count - (self.refused.count.get() - refused_before))
     }
 
     /// Divides the entries among the clients, which write concurrently.
@@ -222,18 +246,30 @@ impl Import<'_> {
         let assignments = self.clients.iter_mut().zip(entries.chunks(per_client));
         let writes = assignments.map(async |(client, chunk)| {
             for Entry { key, value } in chunk {
-                client.put(key, value).await?;
+                let Err(error) = client.put(key, value).await else { continue };
+                match Failure::from(error.clone()) {
+                    reason @ Failure::Usage(_) => self.refused.add(key.as_bytes(), &reason),
+                    _ => return Err(error),
+                }
             }
-            Ok::<_, KvError>(())
+            Ok(())
         });
-        let result = try_join_all(writes).await;
-        self.requester.explain(result).await.map(drop)
+        match try_join_all(writes).await {
+            Ok(_) => Ok(()),
+            Err(error) => Err(self.requester.explain(error).await),
+        }
     }
 
     /// Writes the pairs to the store, several at a time.
     async fn put_binary(&self, binary: BinaryBatch) -> Result<(), Failure> {
         let puts = binary.into_iter().map(async |(key, value)| {
-            self.requester.put_bytes(key.into(), value.into(), None).await
+            // Invalid input ends the import, as it does for a file that can be validated first.
+            validate_pair(&key, &value).map_err(|error| Failure::Usage(error.to_string()))?;
+            match self.requester.put_bytes(key[..].into(), value.into(), None).await {
+                Err(reason @ Failure::Usage(_)) => self.refused.add(&key, &reason),
+                result => result?,
+            }
+            Ok(())
         });
         stream::iter(puts).buffer_unordered(IMPORT_CLIENTS).try_collect::<()>().await
     }

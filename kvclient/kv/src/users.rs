@@ -3,8 +3,9 @@
 use crate::Failure;
 use crate::bytes::{bytes_parser, quoted};
 use crate::login::new_password;
+use crate::problems::{Problems, with_message};
 use crate::requester::Requester;
-use crate::show::{escape_line, print, print_json, table};
+use crate::show::{confirm, escape_line, note, print, print_json, table};
 use clap::{Args, Subcommand, ValueEnum};
 use kv_cluster::NodeClient;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Overview, describe_keys, keys_with_prefix};
@@ -218,12 +219,14 @@ async fn add_user(
         // A user without the role `root` sees only their own roles, and is denied below.
         let is_complete =
             !overview.enabled || overview.users.values().any(|user| user.roles.contains(ROOT));
+        let mut problems = Problems::default();
         for role in &roles {
             if is_complete && role != ROOT && !overview.roles.contains_key(role) {
                 let role = quoted(role.as_bytes());
-                return Err(Failure::Usage(format!("{role}: {}", AuthError::RoleNotFound)));
+                problems.add(Failure::Usage(format!("{role}: {}", AuthError::RoleNotFound)));
             }
         }
+        problems.finish()?;
     }
 
     let password =
@@ -232,11 +235,14 @@ async fn add_user(
 
     // A deadline for all roles together could leave the user with only some of them.
     requester.set_time_left(None);
-    for role in roles {
-        let grant = AuthChange::GrantRole { user: user.clone(), role };
-        send(requester, AuthRequest::Change(grant)).await?;
-    }
-    Ok(())
+    let grant = async |role: &String| {
+        let grant = AuthChange::GrantRole { user: user.clone(), role: role.clone() };
+        send(requester, AuthRequest::Change(grant)).await
+    };
+    Problems::for_each(&roles, grant).await.map_err(|error| {
+        let advice = "The user was added. Grant these roles with `kv user grant`";
+        with_message(&error, format!("{error}\n{advice}"))
+    })
 }
 
 fn user_rows(overview: &Overview) -> Vec<Vec<String>> {
@@ -304,16 +310,18 @@ pub(crate) async fn auth(requester: &Requester, command: AuthCommand) -> Result<
         AuthCommand::Enable => {
             send(requester, AuthRequest::Enable).await?;
             if requester.options.tls.is_none() {
-                eprintln!(
+                note!(
                     "warning: without TLS, anyone on the network can read passwords and pose as a \
                      server. Use certificates unless you trust the network"
                 );
             }
-            print("authentication is enabled\n")
+            confirm("authentication is enabled\n");
+            Ok(())
         }
         AuthCommand::Disable => {
             send(requester, AuthRequest::Change(AuthChange::Disable)).await?;
-            print("authentication is disabled\n")
+            confirm("authentication is disabled\n");
+            Ok(())
         }
         AuthCommand::Status => match query(requester, AuthRequest::WhoAmI).await? {
             AuthResponse::Caller(Some(user)) => {

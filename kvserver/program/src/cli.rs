@@ -50,9 +50,13 @@ pub(crate) fn run() -> Result<(), Failure> {
             let shell = options.get_one::<Shell>("shell").copied().unwrap_or(Shell::Bash);
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut command(), "kvserver", &mut script);
-            // The reader may have closed standard output.
-            let _ = io::stdout().write_all(&script);
-            Ok(())
+            match io::stdout().write_all(&script) {
+                // The reader may have closed standard output.
+                Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+                    Err(Failure::usage(format!("cannot write to standard output: {error}")))
+                }
+                _ => Ok(()),
+            }
         }
         Some(("man", options)) => {
             let folder =

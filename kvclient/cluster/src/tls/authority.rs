@@ -164,7 +164,12 @@ impl Authority {
 
     /// Issues a certificate for these names and this key, and verifies it. Returns it in PEM
     /// format.
-    pub(crate) fn issue(&self, names: &Names, key: &Key, year: i32) -> io::Result<String> {
+    pub(crate) fn issue(
+        &self,
+        names: &Names,
+        key: &impl PublicKeyData,
+        year: i32,
+    ) -> io::Result<String> {
         let issue_error = |cause: &str| {
             io::Error::other(format!(
                 "cannot issue a certificate for {}: {cause}. Nothing was replaced; ask the CA's \
@@ -201,7 +206,12 @@ impl Authority {
         }
     }
 
-    fn sign(&self, names: &Names, key: &Key, year: i32) -> io::Result<CertificateDer<'static>> {
+    fn sign(
+        &self,
+        names: &Names,
+        key: &impl PublicKeyData,
+        year: i32,
+    ) -> io::Result<CertificateDer<'static>> {
         let authority = parse(&self.certificate)?;
         let mut params = certificate_params(names.alt_names.clone(), &names.common_name, year)?;
         params.subject_alt_names.extend(names.other_names.clone());

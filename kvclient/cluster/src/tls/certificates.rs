@@ -10,8 +10,8 @@
 //! - No certificate is replaced until all the new ones have been verified and written.
 
 use crate::tls::authority::{VALIDITY_YEARS, has_key};
-use crate::tls::key::Key;
-use crate::tls::pem::{Replacement, read_certificates, replace, to_pem};
+use crate::tls::key::{Key, PublicKey};
+use crate::tls::pem::{Replacement, read_certificates, read_text, replace, to_pem};
 use crate::tls::x509::{Names, common_name, expiry_time, is_issued_by, names_other_issuer, parse};
 use crate::tls::{ANY_SERVER, Anchor, Authority, Files, Tls, server_name};
 use kv_store::auth::Secret;
@@ -44,11 +44,13 @@ impl Holder {
         !is_own && parse(&chain[0]).is_ok()
     }
 
-    fn certificate_path(&self, folder: &Path) -> PathBuf {
+    /// Returns the path of its certificate in `folder`.
+    pub fn certificate_path(&self, folder: &Path) -> PathBuf {
         folder.join(format!("{}.pem", self.name))
     }
 
-    fn key_path(&self, folder: &Path) -> PathBuf {
+    /// Returns the path of its key in `folder`.
+    pub fn key_path(&self, folder: &Path) -> PathBuf {
         folder.join(format!("{}-key.pem", self.name))
     }
 
@@ -60,8 +62,17 @@ impl Holder {
         Names { common_name: self.name.clone(), alt_names, ..Names::default() }
     }
 
-    fn read(folder: &Path, name: &str) -> io::Result<Holder> {
-        let names = Names::of(&read_certificates(&folder.join(format!("{name}.pem")))?[0]);
+    /// Reads the holder from the certificate `NAME.pem` in `folder`.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be read or is damaged.
+    pub fn read(folder: &Path, name: &str) -> io::Result<Holder> {
+        let path = folder.join(format!("{name}.pem"));
+        let chain = read_certificates(&path)?;
+        if let Err(error) = parse(&chain[0]) {
+            return Err(io::Error::other(format!("cannot read {}: {error}", path.display())));
+        }
+        let names = Names::of(&chain[0]);
         let server = names.is_server();
 
         // The hosts are the names that `names` does not add by itself. If the file is not named
@@ -116,31 +127,50 @@ pub fn make(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Path
     result.map(|()| created)
 }
 
-/// Returns the holders of all certificates in a directory, as read from the certificates.
+/// Returns the holders whose certificate and key are in a directory, as read from the certificates.
 ///
 /// # Errors
 /// Returns an error if the directory or a certificate cannot be read.
 pub fn holders(folder: &Path) -> io::Result<Vec<Holder>> {
-    let mut holders = Vec::new();
+    let mut names = holder_names(folder)?;
+    names.retain(|name| folder.join(format!("{name}-key.pem")).exists());
+    names.iter().map(|name| Holder::read(folder, name)).collect()
+}
+
+/// Returns the sorted names of the holders with a certificate in a directory, even if it is damaged
+/// or its key is elsewhere.
+///
+/// # Errors
+/// Returns an error if the directory cannot be read.
+pub fn holder_names(folder: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
     let files = fs::read_dir(folder).map_err(|error| {
         io::Error::new(error.kind(), format!("cannot read {}: {error}", folder.display()))
     })?;
     for file in files {
         let path = file?.path();
-        let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".pem"))
-        else {
-            continue;
-        };
-        if name == "ca" || !folder.join(format!("{name}-key.pem")).exists() {
-            continue;
-        }
-        // An earlier CA may be kept under another name.
-        if !parse(&read_certificates(&path)?[0]).is_ok_and(|parsed| parsed.is_ca()) {
-            holders.push(Holder::read(folder, name)?);
+        if let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".pem"))
+            && name != "ca"
+            && !name.ends_with("-key")
+            && (folder.join(format!("{name}-key.pem")).exists() || !is_other_pem(&path))
+            && !is_authority(&path)
+        {
+            names.push(name.to_owned());
         }
     }
-    holders.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(holders)
+    names.sort();
+    Ok(names)
+}
+
+/// Whether a file contains only other things than certificates, such as a key or a request.
+fn is_other_pem(path: &Path) -> bool {
+    read_text(path)
+        .is_ok_and(|text| text.contains("-----END ") && !text.contains("-----BEGIN CERTIFICATE-"))
+}
+
+/// Whether a file contains a CA's certificate. An earlier CA may be kept under another name.
+fn is_authority(path: &Path) -> bool {
+    read_certificates(path).is_ok_and(|chain| parse(&chain[0]).is_ok_and(|parsed| parsed.is_ca()))
 }
 
 /// Creates new certificates for existing keys in `folder`, signed by its certificate authority.
@@ -161,11 +191,7 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
             continue;
         };
         if names_other_issuer(&old_chain, &read_certificates(&folder.join("ca.pem"))?) {
-            return Err(io::Error::other(format!(
-                "cannot renew {}: another CA has issued it. Move it and its key out of the \
-                 directory; `kv tls init` and `kv tls client` create new ones",
-                path.display()
-            )));
+            return Err(unrenewable_error(&path, "another CA has issued it"));
         }
 
         // Only the hosts may change. The subject names the user, whatever the file is called.
@@ -175,6 +201,36 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
     }
     replacements.into_iter().try_for_each(Replacement::commit)?;
     Ok(holders.iter().map(|holder| holder.certificate_path(folder)).collect())
+}
+
+/// Like [`renew`], for a holder whose key is kept elsewhere. Returns the replaced file.
+///
+/// # Errors
+/// Returns an error unless a CA in `ca.pem` has signed the old certificate, which is the only
+/// evidence of the holder's key, or if a file cannot be read or written.
+pub fn renew_without_key(folder: &Path, holder: &Holder, year: i32) -> io::Result<PathBuf> {
+    let path = holder.certificate_path(folder);
+    let old = read_certificates(&path)?.remove(0);
+    let trusted = read_certificates(&folder.join("ca.pem"))?;
+    if !trusted.iter().any(|issuer| is_issued_by(&old, issuer)) {
+        return Err(unrenewable_error(&path, "no CA in ca.pem has issued it"));
+    }
+    let Some(key) = PublicKey::from_info(parse(&old)?.public_key()) else {
+        return Err(unrenewable_error(&path, "its type of key is not supported"));
+    };
+
+    let names = Names { alt_names: holder.names().alt_names, ..Names::of(&old) };
+    let certificate = open_authority(folder)?.issue(&names, &key, year)?;
+    Replacement::prepare_certificate(&path, &certificate)?.commit()?;
+    Ok(path)
+}
+
+fn unrenewable_error(certificate: &Path, cause: &str) -> io::Error {
+    io::Error::other(format!(
+        "cannot renew {}: {cause}. Move it and its key out of the directory; `kv tls init` and `kv \
+         tls client` create new ones",
+        certificate.display()
+    ))
 }
 
 /// Replaces the certificates in `folder` that are missing or not valid now, have other host names,
@@ -331,12 +387,6 @@ pub fn write_new(path: &Path, text: &str, secret: bool) -> io::Result<()> {
         .open(path)
         .and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
     written.map_err(|error| {
-        let exists = error.kind() == ErrorKind::AlreadyExists;
-        let hint = if exists {
-            ". To create a new certificate for an existing key, run `kv tls renew`"
-        } else {
-            ""
-        };
-        io::Error::new(error.kind(), format!("cannot create {}: {error}{hint}", path.display()))
+        io::Error::new(error.kind(), format!("cannot create {}: {error}", path.display()))
     })
 }

@@ -69,6 +69,33 @@ impl Key {
     }
 }
 
+/// The public half of a key, which is all that renewing its certificate takes.
+pub(crate) struct PublicKey {
+    algorithm: &'static SignatureAlgorithm,
+    bytes: Vec<u8>,
+}
+
+impl PublicKey {
+    /// Returns `None` unless the key is for one of the [`ALGORITHMS`].
+    pub(crate) fn from_info(info: &SubjectPublicKeyInfo<'_>) -> Option<PublicKey> {
+        let bytes = &info.subject_public_key.data;
+        let mut candidates = ALGORITHMS
+            .into_iter()
+            .map(|(_, algorithm)| PublicKey { algorithm, bytes: bytes.to_vec() });
+        candidates.find(|key| key.subject_public_key_info() == info.raw)
+    }
+}
+
+impl PublicKeyData for PublicKey {
+    fn der_bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        self.algorithm
+    }
+}
+
 impl PublicKeyData for Key {
     fn der_bytes(&self) -> &[u8] {
         &self.public_key

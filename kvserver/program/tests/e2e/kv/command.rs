@@ -65,7 +65,7 @@ impl Kv for Cluster {
     }
 }
 
-fn command(folder: &Path, arguments: &[&str]) -> Command {
+pub(crate) fn command(folder: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(&*KV);
     command.args(arguments).current_dir(folder).env_remove("KV_SERVERS");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -5,6 +5,8 @@ mod backup;
 #[cfg(unix)]
 mod bytes;
 mod command;
+#[cfg(target_os = "linux")]
+mod every_command;
 mod history;
 mod import;
 mod keys;
@@ -15,6 +17,8 @@ mod lost_response;
 mod restart;
 mod rotation;
 mod rust_client;
+#[cfg(target_os = "linux")]
+mod several_items;
 mod status;
 mod tls;
 mod unresponsive;

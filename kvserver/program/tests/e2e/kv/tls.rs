@@ -15,7 +15,7 @@ fn certificates_are_created_and_renewed() {
     assert_eq!(kv(&["tls", "renew", "c", "s1=10.0.0.1"]).1, "c/s1.pem\n");
     assert_eq!(kv(&["tls", "renew", "c"]).1, "c/kv.pem\nc/s1.pem\nc/s2.pem\n");
     for (arguments, expected_error) in [
-        (&["tls", "init", "c", "s1"][..], "run `kv tls renew`"),
+        (&["tls", "init", "c", "s1"][..], "run `kv tls renew c s1`"),
         (
             &["tls", "renew", "c", "s3"],
             "no certificate for s3 in c. To create it, run `kv tls init c s3`",

@@ -73,23 +73,16 @@ fn errors_contain_the_reason_from_an_earlier_attempt() {
 }
 
 #[test]
-fn one_deadline_covers_the_login_and_all_requests() {
+fn one_deadline_covers_a_traced_write() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = socket.local_addr().expect("the socket is bound");
-    let check = |command: &str| {
-        let line = format!("--servers {address} --user ann:pw --timeout 5s {command}");
-        let start = Instant::now();
-        let (code, _, stderr) = run(folder.path(), &line.split(' ').collect::<Vec<_>>(), "");
-        assert!(code == 3 && !stderr.contains("unknown"), "{command}: {stderr}");
-        // A second timeout would make it 10 s. The rest is for a busy machine.
-        assert!(start.elapsed() < Duration::from_millis(9_500), "{command}: {:?}", start.elapsed());
-    };
-    thread::scope(|scope| {
-        for command in ["get k", "put k v", "--trace . put k v", "txn {}", "status", "watch k"] {
-            scope.spawn(move || check(command));
-        }
-    });
+    let line = format!("--servers {address} --user ann:pw --timeout 5s --trace . put k v");
+    let start = Instant::now();
+    let (code, _, stderr) = run(folder.path(), &line.split(' ').collect::<Vec<_>>(), "");
+    assert!(code == 3 && !stderr.contains("unknown"), "{stderr}");
+    // A second timeout would make it 10 s. The rest is for a busy machine.
+    assert!(start.elapsed() < Duration::from_millis(9_500), "{:?}", start.elapsed());
 }
 
 #[test]
