@@ -1,6 +1,13 @@
-//! The end of a server's log, as `kvserver recover` prints it and as its callers read it.
+//! The end of a server's log, by which the survivors of a lost majority are ranked. `kvserver
+//! recover` and the health checks of a server without a leader print it, and programs read it there.
 
 use std::fmt;
+
+/// How a person chooses the server to recover from. Every message that leaves that choice ends with
+/// this.
+pub const RECOVERY_ADVICE: &str = "stop every server that still has its data, and run `kvserver \
+    recover` with its settings, which prints its last log entry. Use the server whose last entry \
+    has the highest term, and then the highest index";
 
 const BEFORE_INDEX: &str = "last log entry is at index ";
 const BEFORE_TERM: &str = ", term ";
@@ -29,9 +36,36 @@ impl LastEntry {
     }
 }
 
+/// Returns the survivor with the most up-to-date log; among equals, the first. Returns `None` if
+/// there are several and the log of one is unknown, because that one may have writes that the others
+/// lack.
+pub fn best_survivor<T>(survivors: impl IntoIterator<Item = (T, Option<LastEntry>)>) -> Option<T> {
+    let survivors = Vec::from_iter(survivors);
+    if survivors.len() > 1 && survivors.iter().any(|(_, entry)| entry.is_none()) {
+        return None;
+    }
+    let (best, _) = survivors.into_iter().rev().max_by_key(|(_, entry)| *entry)?;
+    Some(best)
+}
+
 #[cfg(test)]
 mod tests {
-    use super::LastEntry;
+    use super::{LastEntry, best_survivor};
+
+    #[test]
+    fn survivors_are_ranked_by_term_and_index_or_not_at_all() {
+        let log = |term, index| Some(LastEntry { term, index });
+        for (logs, best) in [
+            (&[log(2, 5), log(2, 15)][..], Some(1)),
+            (&[log(2, 700), log(3, 90), log(1, 900)], Some(1)),
+            (&[log(2, 5), log(2, 5)], Some(0)),
+            (&[log(2, 5), None], None),
+            (&[None], Some(0)),
+            (&[], None),
+        ] {
+            assert_eq!(best_survivor(logs.iter().copied().enumerate()), best, "{logs:?}");
+        }
+    }
 
     #[test]
     fn a_higher_term_beats_a_longer_log() {

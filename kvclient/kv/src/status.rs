@@ -10,6 +10,7 @@ use crate::show::{confirm, escape_line, print, print_json, table};
 use bytesize::ByteSize;
 use futures::future::join_all;
 use kv_cluster::NodeClient;
+use kv_cluster::last_entry::RECOVERY_ADVICE;
 use kv_cluster::protocol::{Check, NodeStatus};
 use kv_cluster::tolerance::{ClusterHealth, server_problem};
 use labrpc::context;
@@ -187,8 +188,7 @@ fn unavailable_message(
     }
     format!(
         "{reason}. If their data is lost for good, save the remaining keys with `kv --consistency \
-         stale export`. To create a new cluster from one server's data, stop that server, and run \
-         `kvserver recover` with its settings"
+         stale export`. To create a new cluster from one server's data, {RECOVERY_ADVICE}"
     )
 }
 

@@ -2,6 +2,7 @@
 
 use crate::Failure;
 use crate::settings::Settings;
+use kv_cluster::last_entry::{LastEntry, RECOVERY_ADVICE};
 use kv_node::RecoveryReport;
 use raftlab_types::Server;
 use std::io::{self, Write};
@@ -18,14 +19,13 @@ pub(crate) fn main(
     let to_failure = |error| Failure::failed(format!("cannot recover: {error}"));
     if !confirmed {
         let (term, index) = kv_node::last_entry(&settings).map_err(to_failure)?;
-        let last_entry = kv_cluster::last_entry::LastEntry { term, index };
+        let last_entry = LastEntry { term, index };
         return Err(Failure::usage(format!(
             "this would create a new cluster from {me} alone, using the data in {data}. Its \
              {last_entry} Writes that the other servers acknowledged without {me} would be lost, \
              and their data could no longer be used. If you can still start a majority, do that \
-             instead. If other data directories are available, use the one whose last entry has \
-             the highest term, breaking ties by the highest index. Copy the directory first, then \
-             rerun the command with --yes"
+             instead. If other data directories are available, {RECOVERY_ADVICE}. Copy its \
+             directory first, then rerun the command with --yes"
         )));
     }
 

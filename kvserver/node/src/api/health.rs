@@ -6,6 +6,7 @@ use crate::peers::address_book::Stage;
 use crate::peers::connections::{JUST_STARTED_REASON, Peers};
 use crate::requests::router::Router;
 use crate::storage::cluster_files::format_servers;
+use kv_cluster::last_entry::{LastEntry, RECOVERY_ADVICE};
 use kv_cluster::protocol::{Check, Disk, Member, NodeStatus};
 use kvclient::remote::Handlers;
 use raft::core::{Role, Server};
@@ -215,7 +216,9 @@ impl Health {
         match address_book.stage() {
             Stage::New => Some(address_book.wait_reason.borrow().clone()),
             Stage::Joining => Some("this server has not been promoted to voter yet".to_owned()),
-            Stage::Checking | Stage::Returning => Some(JUST_STARTED_REASON.to_owned()),
+            Stage::Checking | Stage::Returning => {
+                Some(format!("{JUST_STARTED_REASON}. Its {}", self.last_entry()))
+            }
             Stage::Excluded => Some(address_book.exclusion_reason.borrow().clone()),
             Stage::Member if *address_book.removed.borrow() => Some(format!(
                 "{0} has been removed from the cluster; keep its data until the others have all \
@@ -224,6 +227,13 @@ impl Health {
             )),
             Stage::Member => None,
         }
+    }
+
+    /// Returns the end of the log. The status has no field for its term, so the Kubernetes operator
+    /// reads it from the problems of a server without a leader.
+    fn last_entry(&self) -> LastEntry {
+        let state = self.peers.raft.state();
+        LastEntry { term: state.last_term, index: state.last_index }
     }
 
     /// Returns why there is no leader, as far as this server can tell.
@@ -274,11 +284,12 @@ impl Health {
         }
         if has_campaigned && missing.len() * 2 >= members.voters().len() {
             message += &format!(
-                ". There is no quorum without {}. Check them with `kv status`, and start any that \
-                 are down with the data directories they last used. If those are lost for good, save \
-                 this server's keys with `kv --consistency stale export`, or stop it and run \
-                 `kvserver recover` with its settings to create a new cluster",
-                format_servers(&missing)
+                ". There is no quorum without {}. This server's {} Check the others with `kv \
+                 status`, and start any that are down with the data directories they last used. If \
+                 those are lost for good, save this server's keys with `kv --consistency stale \
+                 export`. To create a new cluster, {RECOVERY_ADVICE}",
+                format_servers(&missing),
+                self.last_entry()
             );
         }
         Some(message)

@@ -27,6 +27,7 @@ use crate::peers::control::{ClusterInfo, ClusterView, QueryError};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::format_servers;
 use futures::future::join_all;
+use kv_cluster::last_entry::RECOVERY_ADVICE;
 use kv_cluster::protocol::NodeError;
 use raft::core::Server;
 use std::collections::{BTreeMap, BTreeSet};
@@ -137,8 +138,7 @@ impl NewServer<'_> {
             "{server} has a different disk ID on record for {me}, so {me} has lost its data, \
              possibly including acknowledged writes. Replace it: start a server with a new ID, an \
              empty data directory, `--cluster-join` and `--cluster-replace {me}`. If most servers \
-             have lost their data, stop one that still has its data, and run `kvserver recover` \
-             with its settings"
+             have lost their data, {RECOVERY_ADVICE}"
         ))
     }
 

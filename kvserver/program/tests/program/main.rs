@@ -9,3 +9,4 @@ mod settings;
 mod single;
 mod startup;
 mod support;
+mod survivors;
