@@ -181,8 +181,8 @@ pub enum NodeError {
     NoLeader,
     /// The outcome of the operation is unknown.
     #[error(
-        "the leader failed before it replied, so the outcome is unknown. Read the key before you \
-         retry"
+        "the request was not confirmed, so the outcome is unknown. Check whether it was applied \
+         before you retry"
     )]
     Unknown,
     /// The request is invalid. Contains the message.

@@ -1,6 +1,7 @@
 //! `kv cluster`: membership, leadership, and whether a server can be stopped.
 
 use crate::Failure;
+use crate::doubt::Doubt;
 use crate::requester::Requester;
 use crate::rotation;
 use crate::show::{confirm, escape_line, note, print, print_json, table};
@@ -8,7 +9,7 @@ use kv_cluster::protocol::{Member, NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, StoreClient, describe_rpc_error};
 use labrpc::context;
 use raftlab_types::{Role, Server};
-use std::cell::{Cell, OnceCell};
+use std::cell::OnceCell;
 use std::io::{ErrorKind, IsTerminal};
 use std::time::Duration;
 use tarpc::ServerError;
@@ -21,10 +22,16 @@ const HEARTBEAT_TIMEOUT_MS: u64 = 1_000;
 const MAX_LAG: u64 = 1_000;
 /// Interval between attempts while an operation is in progress.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const STATUS_ADVICE: &str = "Check the cluster with `kv status`";
 
 pub(crate) async fn transfer(requester: &Requester, to: Option<Server>) -> Result<(), Failure> {
     let leader = match to {
-        Some(_) => requester.ask(async |node| node.transfer(context(), to).await).await?,
+        Some(_) => {
+            let doubt = Doubt::default();
+            let leader =
+                requester.ask(async |node| doubt.track(node, node.transfer(context(), to)).await);
+            leader.await.map_err(|error| doubt.explain(error, "the transfer", STATUS_ADVICE))?
+        }
         None => replace_leader(requester).await?,
     };
     confirm(&format!("{leader} is now the leader\n"));
@@ -34,6 +41,7 @@ pub(crate) async fn transfer(requester: &Requester, to: Option<Server>) -> Resul
 /// Lets the leader choose its successor, and returns that server.
 pub(crate) async fn replace_leader(requester: &Requester) -> Result<Server, Failure> {
     let first_status = OnceCell::new();
+    let doubt = Doubt::default();
     let attempt = async |node: &NodeClient| {
         let status = node.status(context()).await?;
         let Some(leader) = status.leader else { return Ok(Err(NodeError::NoLeader)) };
@@ -44,7 +52,10 @@ pub(crate) async fn replace_leader(requester: &Requester) -> Result<Server, Fail
         }
         node.transfer(context(), None).await
     };
-    requester.ask(attempt).await
+    requester
+        .ask(async |node| doubt.track(node, attempt(node)).await)
+        .await
+        .map_err(|error| doubt.explain(error, "the transfer", STATUS_ADVICE))
 }
 
 pub(crate) async fn join(
@@ -68,9 +79,14 @@ pub(crate) async fn join(
 }
 
 pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Failure> {
+    let doubt = Doubt::default();
+    let advice = "Run the command again: a token that was not received admits no machine";
     let token = requester
-        .ask_if_supported(async |node| node.join_token(context(), ttl.as_secs()).await)
-        .await?;
+        .ask_if_supported(async |node| {
+            doubt.track(node, node.join_token(context(), ttl.as_secs())).await
+        })
+        .await
+        .map_err(|error| doubt.explain(error, "the request for a token", advice))?;
     let Some(token) = token else {
         let reason =
             "cannot create a join token: the servers run an earlier version. Upgrade all of them";
@@ -102,7 +118,11 @@ pub(crate) async fn leave(requester: &Requester, server: Server) -> Result<(), F
 /// Migrates a cluster created by an earlier version to the store.
 pub(crate) async fn finalize_upgrade(requester: &Requester) -> Result<(), Failure> {
     let deadline = Instant::now() + requester.timeout;
-    while !requester.ask(async |node| node.finalize_upgrade(context()).await).await? {
+    let doubt = Doubt::default();
+    let finalize =
+        async |node: &NodeClient| doubt.track(node, node.finalize_upgrade(context())).await;
+    let explain = |error| doubt.explain(error, "the upgrade", "Run the command again");
+    while !requester.ask(&finalize).await.map_err(explain)? {
         if Instant::now() >= deadline {
             let reason = "the upgrade started but did not finish in time. Run the command again";
             return Err(Failure::Cluster(reason.to_owned()));
@@ -115,7 +135,10 @@ pub(crate) async fn finalize_upgrade(requester: &Requester) -> Result<(), Failur
 
 /// Creates a cluster even though some of its servers have never responded.
 pub(crate) async fn bootstrap(requester: &Requester, missing: Vec<Server>) -> Result<(), Failure> {
-    requester.ask(async |node| node.bootstrap(context(), missing.clone()).await).await?;
+    let doubt = Doubt::default();
+    let creation = requester
+        .ask(async |node| doubt.track(node, node.bootstrap(context(), missing.clone())).await);
+    creation.await.map_err(|error| doubt.explain(error, "the bootstrap", STATUS_ADVICE))?;
     confirm("cluster created\n");
     Ok(())
 }
@@ -132,38 +155,21 @@ async fn change_membership(
     requester: &Requester,
     request: impl AsyncFn(&NodeClient) -> Result<Result<(), NodeError>, RpcError>,
 ) -> Result<(), Failure> {
-    // The number of attempts with which a leader may have started the change. That includes those
-    // that are still waiting at the deadline.
-    let in_doubt = Cell::new(0);
+    let doubt = Doubt::default();
+    let advice = "Check the members with `kv cluster peers`";
     loop {
         let progress = requester.ask(async |node| {
-            // Connect first, so that a silent server does not put the outcome in doubt.
-            node.status(context()).await?;
-            in_doubt.set(in_doubt.get() + 1);
-            let response = request(node).await;
-            match &response {
-                Ok(Err(NodeError::UnderWay)) => return Ok(Ok(ChangeProgress::UnderWay)),
-                Ok(Err(NodeError::Unknown)) => {}
-                // Only a refusal, or an error while sending, proves that nothing was started.
-                Ok(Err(_)) | Err(RpcError::Send(_)) => in_doubt.set(in_doubt.get() - 1),
-                Ok(Ok(())) | Err(_) => {}
-            }
-            Ok(response?.map(|()| ChangeProgress::Complete))
+            Ok(match doubt.track(node, request(node)).await? {
+                Err(NodeError::UnderWay) => Ok(ChangeProgress::UnderWay),
+                response => response.map(|()| ChangeProgress::Complete),
+            })
         });
 
         match progress.await {
             Ok(ChangeProgress::Complete) => return Ok(()),
-            Ok(ChangeProgress::UnderWay) => {}
-            Err(Failure::Cluster(_)) if in_doubt.get() > 0 => {
-                return Err(Failure::Cluster(
-                    "the leader failed before it replied, so the outcome of the membership change \
-                     is unknown. Check the members with `kv cluster peers`"
-                        .to_owned(),
-                ));
-            }
-            Err(error) => return Err(error),
+            Ok(ChangeProgress::UnderWay) => tokio::time::sleep(POLL_INTERVAL).await,
+            Err(error) => return Err(doubt.explain(error, "the membership change", advice)),
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -18,6 +18,7 @@ mod cli;
 mod cluster;
 mod deadline;
 #[cfg_attr(not(target_os = "linux"), path = "unguarded.rs")]
+mod doubt;
 mod guard;
 mod input;
 mod keys;

@@ -1,6 +1,7 @@
 //! `kv cluster rotate-ca`: replaces the certificate authority (CA) of a running cluster.
 
 use crate::Failure;
+use crate::doubt::Doubt;
 use crate::requester::Requester;
 use crate::show::{confirm, note};
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus, Step};
@@ -13,9 +14,14 @@ use tokio::time::{Instant, sleep, timeout};
 const STEPS_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-async fn send(requester: &Requester, request: RotationRequest) -> Result<RotationStatus, Failure> {
-    let status =
-        requester.ask_if_supported(async |node| node.rotation(context(), request).await).await?;
+async fn send(
+    requester: &Requester,
+    request: RotationRequest,
+    doubt: &Doubt,
+) -> Result<RotationStatus, Failure> {
+    let status = requester
+        .ask_if_supported(async |node| doubt.track(node, node.rotation(context(), request)).await)
+        .await?;
     let upgrade_message =
         "cannot replace the CA: the servers run an earlier version. Upgrade all of them";
     status.ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))
@@ -31,7 +37,11 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
             "cannot replace the CA: this connection does not use TLS. Set --tls".to_owned(),
         ));
     };
-    if finish && send(requester, RotationRequest::Status).await?.would_lock_out(tls.files()) {
+    if finish
+        && send(requester, RotationRequest::Status, &Doubt::default())
+            .await?
+            .would_lock_out(tls.files())
+    {
         return Err(Failure::Usage(format!(
             "cannot finish: {} or the certificate next to it is from the old CA, so you would be \
              locked out. Replace both first",
@@ -76,8 +86,10 @@ async fn repeat_until(
     target: Step,
 ) -> Result<Progress, Failure> {
     let deadline = Instant::now() + requester.timeout + STEPS_TIMEOUT;
+    let doubt = Doubt::default();
+    let explain = |error| doubt.explain(error, "this step", "Run the command again");
     loop {
-        let status = send(requester, request).await?;
+        let status = send(requester, request, &doubt).await.map_err(explain)?;
         let (finished, lagging): (Vec<Server>, Vec<Server>) =
             status.steps.keys().partition(|server| status.steps[*server] >= target);
         let has_majority = finished.len() > lagging.len();

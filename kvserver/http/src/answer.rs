@@ -172,11 +172,11 @@ impl App {
     ) -> Result<T, ApiError> {
         match tokio::time::timeout(self.limits.answer, call).await {
             Ok(Ok(response)) => Ok(response),
-            Ok(Err(RpcError::Shutdown | RpcError::Send(_))) => Err(NodeError::Stopping.into()),
+            Ok(Err(RpcError::Send(_))) => Err(NodeError::Stopping.into()),
             Ok(Err(_)) | Err(_) => Err(ApiError::new(
                 StatusCode::GATEWAY_TIMEOUT,
-                "the server did not respond in time, so the outcome is unknown. Read the key \
-                 before you retry",
+                "the server did not respond in time, so the outcome is unknown. Check whether the \
+                 request was applied before you retry",
             )),
         }
     }

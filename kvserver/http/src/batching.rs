@@ -47,7 +47,8 @@ pub(crate) fn start() {
 pub(crate) async fn run(call: BoxFuture<'static, CallResult>) -> CallResult {
     let Some(calls) = CALLS.with(|calls| calls.get().cloned()) else { return call.await };
     let (caller, result) = oneshot::channel();
-    calls.send(Call { future: call, caller }).map_err(|_| RpcError::Shutdown)?;
+    let sent = calls.send(Call { future: call, caller });
+    sent.map_err(|_| RpcError::Send("the server is shutting down".into()))?;
     // If the task ends first, the call may have reached the server. Report a timeout, which means
     // that the outcome is unknown.
     result.await.unwrap_or(Err(RpcError::DeadlineExceeded))

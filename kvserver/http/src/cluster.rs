@@ -144,7 +144,7 @@ pub(crate) async fn transfer(app: App, uri: Uri, body: Body) -> Result<Response,
         None => None,
     };
     let leader = app.await_response(app.node.transfer(context(), to)).await??;
-    let index = app.status().await?.applied_index;
+    let index = app.index_after_change().await?;
     Ok(json_with_index(StatusCode::OK, index, &TransferResponse { success: true, leader, index }))
 }
 
@@ -181,7 +181,7 @@ async fn change_response(app: &App, outcome: Result<(), NodeError>) -> Result<Re
         Err(NodeError::UnderWay) => false,
         Err(error) => return Err(error.into()),
     };
-    let index = app.status().await?.applied_index;
+    let index = app.index_after_change().await?;
     let status = if done { StatusCode::OK } else { StatusCode::ACCEPTED };
     Ok(json_with_index(status, index, &ChangeResponse { success: true, done, index }))
 }
@@ -213,6 +213,13 @@ impl App {
             member.http = self.backend.http_addresses.get(&member.server).cloned();
         }
         Ok(status)
+    }
+
+    /// Returns the applied index for the response to a request that has been executed. An error must
+    /// not say that it was not.
+    pub(crate) async fn index_after_change(&self) -> Result<Index, NodeError> {
+        let status = self.await_response(self.node.status(context())).await;
+        Ok(status.map_err(|_| NodeError::Unknown)?.applied_index)
     }
 }
 

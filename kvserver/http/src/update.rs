@@ -44,10 +44,7 @@ pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<WriteO
 
     if runs_store(app).await? {
         let success = update_store(app, &key, &write).await?;
-        // The write has been executed, so an error must not invite a retry.
-        let status = app.await_response(app.node.status(context())).await;
-        let index = status.map_err(|_| NodeError::Unknown)?.applied_index;
-        return Ok(WriteOutcome { success, index });
+        return Ok(WriteOutcome { success, index: app.index_after_change().await? });
     }
 
     // Without the store, the legacy call is all there is.

@@ -1,6 +1,7 @@
 //! Sends real requests over a real socket to a single in-memory state machine.
 
 mod connections;
+mod lost_replies;
 mod metrics;
 mod openapi;
 mod reference;

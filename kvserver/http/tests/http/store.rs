@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
+use tarpc::client::RpcError;
 use testkit::http::{self, Response};
 
 #[derive(Default)]
@@ -210,11 +211,19 @@ impl Store {
     }
 
     pub(crate) fn with(options: ServerOptions) -> Store {
+        Store::with_faults(options, Ok)
+    }
+
+    /// Like `with`, but `deliver` decides what becomes of each of the server's responses.
+    pub(crate) fn with_faults(
+        options: ServerOptions,
+        deliver: impl Fn(NodeRpcResponse) -> Result<NodeRpcResponse, RpcError> + Send + Sync + 'static,
+    ) -> Store {
         let node = Arc::new(Mutex::new(FakeNode::default()));
         let shared_node = node.clone();
         let forwarder = Forwarder::with(move |_, request| {
             let response = shared_node.lock().expect("no thread has panicked").handle(request);
-            Box::pin(async { Ok(response) })
+            Box::pin(std::future::ready(deliver(response)))
         });
         let socket = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let http_addresses = BTreeMap::from([(Server(2), "127.0.0.1:8081".to_owned())]);

@@ -338,7 +338,7 @@ impl NodeRpc for NodeService {
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        timeout(SNAPSHOT_TIMEOUT, snapshot_taken).await.map_err(|_| NodeError::Busy)?;
+        timeout(SNAPSHOT_TIMEOUT, snapshot_taken).await.map_err(|_| NodeError::Unknown)?;
         Ok(engine.raft().snapshot_index())
     }
 }

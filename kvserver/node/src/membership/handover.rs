@@ -2,7 +2,6 @@
 //! leader stops.
 
 use crate::membership::members::Members;
-use crate::peers::connections::is_forwarded;
 use futures::future::join_all;
 use kv_cluster::protocol::{Check, NodeError};
 use labrpc::context;
@@ -21,18 +20,12 @@ impl Members {
         let me = self.settings.me;
         let raft = &self.raft;
 
-        // Forward a client's request to the leader.
-        if let Some(leader) = raft.state().leader_id
-            && leader != me
-            && !is_forwarded()
-        {
-            let response = self.peers.get(leader)?.node.transfer(context(), to).await;
-            return response.unwrap_or(Err(NodeError::NoLeader));
+        if let Some(leader) = self.peers.remote_leader()? {
+            return leader.forward(async |node| node.transfer(context(), to).await).await;
         }
 
         if let Some(to) = to
             && to != me
-            && raft.state().role == Role::Leader
         {
             self.check_disk_of_successor(to).await?;
         }
@@ -46,7 +39,8 @@ impl Members {
             Err(error) => return Err(NodeError::Invalid(error.to_string())),
         };
 
-        // Wait until this server has heard from its successor.
+        // Wait until this server has heard from its successor, which may be leading even if it
+        // stays silent.
         let election = async {
             loop {
                 match raft.state().leader_id {
@@ -56,7 +50,7 @@ impl Members {
             }
         };
         let limit = ELECTION_TIMEOUT + self.router.engine.meter.syncs.allowance();
-        let leader = timeout(limit, election).await.map_err(|_| NodeError::NoLeader)?;
+        let leader = timeout(limit, election).await.map_err(|_| NodeError::Unknown)?;
         if is_repeated && to.is_some_and(|to| to != leader) {
             return Err(NodeError::Invalid(format!(
                 "another transfer was in progress, and {leader} is now the leader; try again"

@@ -149,9 +149,9 @@ impl Members {
         replaces: Option<Server>,
     ) -> Result<(), NodeError> {
         if let Some(leader) = self.peers.remote_leader()? {
-            let response =
-                self.peers.get(leader)?.node.join(context(), server, address, replaces).await;
-            return response.unwrap_or(Err(NodeError::NoLeader));
+            return leader
+                .forward(async |node| node.join(context(), server, address, replaces).await)
+                .await;
         }
 
         let members = self.raft.members();
@@ -213,16 +213,15 @@ impl Members {
         self.change_members(&members, Membership::of(voters).with_learners(learners)).await?;
 
         if let Some(replaced) = replaces {
-            self.forget_announcements(replaced).await?;
+            self.finish_change(replaced).await?;
         }
-        if stays_learner { Ok(()) } else { self.forget_announcements(server).await }
+        if stays_learner { Ok(()) } else { self.finish_change(server).await }
     }
 
     /// Removes a server from the cluster.
     pub(crate) async fn remove_member(self: &Rc<Self>, server: Server) -> Result<(), NodeError> {
         if let Some(leader) = self.peers.remote_leader()? {
-            let response = self.peers.get(leader)?.node.leave(context(), server).await;
-            return response.unwrap_or(Err(NodeError::NoLeader));
+            return leader.forward(async |node| node.leave(context(), server).await).await;
         }
 
         let members = self.raft.members();
@@ -243,7 +242,13 @@ impl Members {
         }
 
         self.change_members(&members, self.members_without(&members, Some(server))).await?;
-        self.forget_announcements(server).await
+        self.finish_change(server).await
+    }
+
+    /// Cleans up after a committed change. A failure must not say that the request was not applied,
+    /// and a retry completes it.
+    async fn finish_change(&self, server: Server) -> Result<(), NodeError> {
+        self.forget_announcements(server).await.map_err(|_| NodeError::Unknown)
     }
 
     /// Returns the voters and the announced learners, except for one server. Other learners belong

@@ -33,6 +33,7 @@ use kv_store::Revision;
 use kvclient::protocol::{KvCall, Op};
 use kvserver::Machine;
 use labrpc::context;
+use raft::ProposeError;
 use raft::core::{Index, Server};
 use std::cell::Cell;
 use std::rc::Rc;
@@ -97,11 +98,10 @@ impl Migration {
         }
 
         if let Some(leader) = self.peers.remote_leader()? {
-            if let Some(reason) = self.peer_migration_blocker(leader).await {
+            if let Some(reason) = self.peer_migration_blocker(leader.server).await {
                 return Err(NodeError::Invalid(reason));
             }
-            let response = self.peers.get(leader)?.node.finalize_upgrade(context()).await;
-            return response.unwrap_or(Err(NodeError::NoLeader));
+            return leader.forward(async |node| node.finalize_upgrade(context()).await).await;
         }
 
         let members = self.peers.raft.members();
@@ -132,9 +132,11 @@ impl Migration {
             let since_epoch = labrpc::system::unix_time();
             Revision::try_from(since_epoch.as_micros()).unwrap_or(FIRST_REVISION)
         };
-        let proposal = self.peers.raft.propose(migration_entry(revision));
-        proposal.await.map_err(|_| NodeError::NoLeader)?;
-        Ok(false)
+        match self.peers.raft.propose(migration_entry(revision)).await {
+            Ok(_) => Ok(false),
+            Err(ProposeError::NotLeader(_)) => Err(NodeError::NoLeader),
+            Err(_) => Err(NodeError::Unknown),
+        }
     }
 
     /// Returns the reason, if any, why a peer cannot migrate to the store.

@@ -22,8 +22,7 @@ impl Members {
     /// that holds a stop permit. Otherwise returns the reason for the refusal.
     pub(crate) async fn permit_stop(&self, server: Server) -> Result<Option<String>, NodeError> {
         if let Some(leader) = self.peers.remote_leader()? {
-            let response = self.peers.get(leader)?.node.may_stop(context(), server).await;
-            return response.unwrap_or(Err(NodeError::NoLeader));
+            return leader.forward(async |node| node.may_stop(context(), server).await).await;
         }
 
         let members = self.raft.members();

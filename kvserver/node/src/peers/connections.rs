@@ -32,6 +32,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tarpc::RequestName;
+use tarpc::client::RpcError;
 use tokio::time::timeout;
 
 /// The RPC clients for a peer, excluding Raft and the key/value protocol.
@@ -51,6 +52,27 @@ impl Peer {
     pub(crate) async fn cluster_info(&self) -> Result<ClusterInfo, QueryError> {
         let fetch_status = async || self.node.status(context()).await.map_err(QueryError::Rpc);
         query_server(|| self.control.clone(), fetch_status).await
+    }
+}
+
+/// The leader, as another server sees it.
+pub(crate) struct RemoteLeader<'a> {
+    pub(crate) server: Server,
+    node: &'a NodeClient,
+}
+
+impl RemoteLeader<'_> {
+    /// Passes a request on to the leader, and returns its response. Without one, the error says that
+    /// the request was not applied only if it never left this server.
+    pub(crate) async fn forward<T>(
+        &self,
+        request: impl AsyncFnOnce(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<T, NodeError> {
+        match request(self.node).await {
+            Ok(response) => response,
+            Err(RpcError::Send(_)) => Err(NodeError::NoLeader),
+            Err(_) => Err(NodeError::Unknown),
+        }
     }
 }
 
@@ -90,10 +112,12 @@ impl Peers {
     /// Returns the leader to which the current request should be forwarded, or `None` if this
     /// server is the leader. Fails if no leader is known, or if the request has been forwarded
     /// already.
-    pub(crate) fn remote_leader(&self) -> Result<Option<Server>, NodeError> {
+    pub(crate) fn remote_leader(&self) -> Result<Option<RemoteLeader<'_>>, NodeError> {
         match self.raft.state().leader_id {
             Some(leader) if leader == self.me => Ok(None),
-            Some(leader) if !is_forwarded() => Ok(Some(leader)),
+            Some(server) if !is_forwarded() => {
+                Ok(Some(RemoteLeader { server, node: &self.get(server)?.node }))
+            }
             _ => Err(NodeError::NoLeader),
         }
     }

@@ -32,6 +32,7 @@ mod full;
 mod leases;
 mod limits;
 mod lost;
+mod lost_replies;
 mod members;
 mod metrics;
 mod migration;
@@ -66,6 +67,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         leases::CASES,
         limits::CASES,
         lost::CASES,
+        lost_replies::CASES,
         members::CASES,
         metrics::CASES,
         migration::CASES,
