@@ -1,6 +1,7 @@
 //! Access to the Kubernetes API, limited to the operator's namespace.
 
 use crate::refusal::StepRefusal;
+use crate::throttle::{TOO_MANY_REQUESTS, Throttle, is_overload};
 use k8s_openapi::api::core::v1::Event;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
@@ -9,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 use std::time::Duration;
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// The default deadline of a request. An admission webhook may take 30 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
@@ -42,6 +44,7 @@ impl StepError {
 #[derive(Clone)]
 pub struct Api {
     client: Client,
+    throttle: Throttle,
     /// The namespace that the operator manages.
     pub namespace: String,
     /// How long a request may take, from connecting to the end of its response.
@@ -99,19 +102,42 @@ fn to_step_error<K: Object>(verb: &str, name: &str, error: kube::Error) -> StepE
 impl Api {
     /// Creates a client for `namespace`.
     pub fn new(client: Client, namespace: String) -> Api {
-        Api { client, namespace, timeout: REQUEST_TIMEOUT }
+        let throttle = Throttle::new(client);
+        let client = Client::new(throttle.clone(), &namespace);
+        Api { client, throttle, namespace, timeout: REQUEST_TIMEOUT }
     }
 
-    /// Makes a request. The client alone would wait forever for a response that is lost.
+    /// Makes a request, and repeats it for a limited time while the API server is overloaded.
     async fn call<K: Object, T>(
         &self,
-        request: impl AsyncFnOnce(kube::Api<K>) -> kube::Result<T>,
+        request: impl AsyncFn(kube::Api<K>) -> kube::Result<T>,
     ) -> kube::Result<T> {
-        let api = kube::Api::namespaced(self.client.clone(), &self.namespace);
-        tokio::time::timeout(self.timeout, request(api)).await.unwrap_or_else(|_| {
-            let cause = format!("the API server did not respond within {:?}", self.timeout);
-            Err(kube::Error::Service(cause.into()))
-        })
+        let failure = |cause: String| Err(kube::Error::Service(cause.into()));
+        let give_up_at = Instant::now() + self.timeout;
+        loop {
+            sleep_until(self.throttle.resume_at()).await;
+
+            // The client alone would wait forever for a response that is lost.
+            let api = kube::Api::namespaced(self.client.clone(), &self.namespace);
+            let Ok(result) = timeout(self.timeout, request(api)).await else {
+                return failure(format!(
+                    "the API server did not respond within {:?}",
+                    self.timeout
+                ));
+            };
+
+            let Err(kube::Error::Api(status)) = &result else { return result };
+            if is_overload(status.code) && self.throttle.resume_at() <= give_up_at {
+                continue;
+            }
+            if status.code != TOO_MANY_REQUESTS {
+                return result;
+            }
+            return failure(format!(
+                "the API server is throttling the operator's requests: {}",
+                status.message.trim()
+            ));
+        }
     }
 
     pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<Option<K>, StepError> {

@@ -21,6 +21,7 @@ mod run;
 mod servers;
 mod status;
 mod stored_cluster;
+mod throttle;
 
 pub use api::{Api, StepError};
 pub use refusal::StepRefusal;

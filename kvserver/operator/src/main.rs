@@ -22,7 +22,9 @@ async fn main() -> ExitCode {
     }
     let tasks = LocalSet::new();
     let operator = tasks.run_until(async {
-        let config = Config::infer().await?;
+        // `Api` retries by itself. The client's retries would make throttling look like silence.
+        let mut config = Config::infer().await?;
+        config.default_retry = false;
         let namespace = config.default_namespace.clone();
         let client = Client::try_from(config)?;
         tracing::info!("managing the clusters in namespace {namespace}");

@@ -58,6 +58,8 @@ pub(crate) struct Objects<'a> {
     pub(crate) subdomain: String,
     /// The servers that join with a token, and keep their certificates on their volumes.
     pub(crate) enrolled_servers: BTreeSet<Server>,
+    /// Whether Kubernetes is known to give the servers no IPv6 addresses.
+    pub(crate) is_ipv4_only: bool,
 }
 
 /// The contents of [`Template::settings`], which holds them as JSON text.
@@ -114,6 +116,11 @@ pub(crate) fn is_unused(claim: &PersistentVolumeClaim) -> bool {
     claim.owner_references().iter().any(|owner| owner.api_version.starts_with(GROUP))
 }
 
+pub(crate) fn is_ipv4_only(service: &Service) -> bool {
+    let families = service.spec.as_ref().and_then(|spec| spec.ip_families.as_ref());
+    families.is_some_and(|families| *families == ["IPv4"])
+}
+
 pub(crate) fn claim_phase(claim: &PersistentVolumeClaim) -> Option<&str> {
     claim.status.as_ref()?.phase.as_deref()
 }
@@ -132,7 +139,7 @@ impl<'a> Objects<'a> {
         let name = resource.name_any();
         let is_reserved = ["-http", "-etcd", "-peers"].iter().any(|suffix| name.ends_with(suffix));
         let subdomain = if is_reserved { format!("{name}-peers") } else { name };
-        Objects { resource, subdomain, enrolled_servers: BTreeSet::new() }
+        Objects { resource, subdomain, enrolled_servers: BTreeSet::new(), is_ipv4_only: false }
     }
 
     pub(crate) fn name(&self) -> String {
@@ -262,6 +269,8 @@ impl<'a> Objects<'a> {
         let mut peers = self.service(&self.subdomain);
         peers["spec"]["clusterIP"] = "None".into();
         peers["spec"]["publishNotReadyAddresses"] = true.into();
+        // Kubernetes then lists all IP families that it has in this service.
+        peers["spec"]["ipFamilyPolicy"] = "PreferDualStack".into();
 
         let http = self.service(&format!("{}-http", self.name()));
         let mut services = vec![from_json(peers), from_json(http)];

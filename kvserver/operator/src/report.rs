@@ -6,6 +6,7 @@ use crate::refusal::{Reason, StepRefusal, pod_problem};
 use crate::resource::{GROUP, RaftCluster};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Resource, ResourceExt};
+use kv_cluster::last_entry::best_survivor;
 use raftlab_types::Server;
 
 /// A message about a step.
@@ -281,8 +282,9 @@ fn explain_total_loss(observation: &Observation) -> String {
     let claims = observation.observed.volumes.iter().filter(|(_, volume)| !volume.terminating);
     let servers: Vec<Server> = claims.map(|(server, _)| *server).collect();
     if servers.is_empty() {
-        return "All volumes are lost. Delete this resource and its config map, recreate the \
-                cluster, and restore a backup"
+        return "All volumes are lost. Follow \"Restore a backup\" in the manual's page about \
+                Kubernetes. For an empty cluster, delete this resource and its config map, and \
+                create it again"
             .to_owned();
     }
     format!(
@@ -293,21 +295,33 @@ fn explain_total_loss(observation: &Observation) -> String {
     )
 }
 
-/// Explains how to recover from the candidate that is known to have the most data.
+/// Explains how to recover from the candidate with the most up-to-date log, or why that one is not
+/// known.
 fn recovery_advice(candidates: &[Server], observation: &Observation) -> String {
-    let progress = |server: &&Server| {
-        let status = observation.servers.statuses.get(server)?;
-        Some((status.commit_index, status.last_index))
+    let last_entries = &observation.servers.last_entries;
+    let logs = candidates.iter().map(|server| (*server, last_entries.get(server).copied()));
+    let (source, mut advice) = match best_survivor(logs) {
+        Some(best) => (best.to_string(), String::new()),
+        None => {
+            let mut unknown = candidates.to_vec();
+            unknown.retain(|server| !last_entries.contains_key(server));
+            let advice = format!(
+                "It is unknown which has the most data, because {} did not report the end of the \
+                 log. Start any that are down. Otherwise choose a SERVER yourself. ",
+                format_servers(&unknown)
+            );
+            ("SERVER".to_owned(), advice)
+        }
     };
-    let Some(best) = candidates.iter().rev().max_by_key(progress) else { return String::new() };
-    format!(
-        "To create a new cluster from what {best} has now, and lose any other writes, remove any \
+    advice += &format!(
+        "To create a new cluster from what {source} has now, and lose any other writes, remove any \
          earlier spec.recoverFrom, wait a few seconds, and run: kubectl patch {} {} --namespace {} \
-         --type merge --patch '{{\"spec\":{{\"recoverFrom\":\"{best}\"}}}}'",
+         --type merge --patch '{{\"spec\":{{\"recoverFrom\":\"{source}\"}}}}'",
         <RaftCluster>::kind(&()).to_lowercase(),
         observation.name,
         observation.namespace
-    )
+    );
+    advice
 }
 
 /// `check` is the pod that has tried the new image.

@@ -3,7 +3,7 @@
 use crate::act::execute_step;
 use crate::api::{Api, NOT_FOUND, StepError, has_status};
 use crate::certificates::Certificates;
-use crate::objects::Objects;
+use crate::objects::{Objects, is_ipv4_only};
 use crate::observation::{Observation, read_record};
 use crate::plan::{DesiredState, Step, plan};
 use crate::refusal::StepRefusal;
@@ -255,6 +255,7 @@ async fn run_round(
     // Observe the cluster, and maintain the objects that the plan does not deal with.
     let record = read_record(api, &mut objects).await?;
     let service_refusal = create_services(api, &objects, record.is_none()).await?;
+    objects.is_ipv4_only = api.get(&objects.subdomain).await?.as_ref().is_some_and(is_ipv4_only);
     let mut observation =
         Observation::collect(api, &mut objects, record, &mut round_state.certificates).await?;
     clean_up_tasks(api, &objects, &observation).await?;

@@ -4,6 +4,7 @@ use crate::api::StepError;
 use crate::plan::{Cluster as ClusterState, Erased, Record};
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
 use kv_cluster::join::JoinToken;
+use kv_cluster::last_entry::LastEntry;
 use kv_cluster::protocol::{NodeError, NodeRpcClient, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, Options, Tls};
 use labrpc::schema::Node;
@@ -22,6 +23,8 @@ use tokio::time::timeout;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for each further status, once one server has responded.
 const NEXT_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The version that the first three releases report.
+const FIRST_VERSION: &str = "0.1.0";
 
 /// The running servers.
 pub(crate) struct Servers {
@@ -32,12 +35,15 @@ pub(crate) struct Servers {
     /// The disk IDs of those servers.
     disks: BTreeMap<Server, u64>,
     pub(crate) erased: BTreeMap<Server, Erased>,
+    /// The end of each log that is known. Only a server without a leader reports it.
+    pub(crate) last_entries: BTreeMap<Server, LastEntry>,
 }
 
 /// A server's status, and its disk ID from the handshake of the same connection.
 struct Report {
     status: NodeStatus,
     disk: u64,
+    last_entry: Option<LastEntry>,
 }
 
 async fn query_server(server: Server, address: String, options: Options) -> Option<Report> {
@@ -61,7 +67,18 @@ async fn query_server(server: Server, address: String, options: Options) -> Opti
     let node = NodeRpcClient::from(End::over_tcp(from, Rc::new(|| None), connection));
     let status = node.status(context()).await.ok()?;
     // Check who has responded, because the address may now belong to another pod.
-    (status.server == server).then(|| Report { status, disk: disk.get() })
+    if status.server != server {
+        return None;
+    }
+
+    let mut report = Report { status, disk: disk.get(), last_entry: None };
+    if report.status.leader.is_none()
+        && let Ok(checks) = node.checks(context()).await
+    {
+        report.last_entry =
+            checks.iter().find_map(|check| LastEntry::find_in(check.problem.as_ref()?));
+    }
+    Some(report)
 }
 
 fn leads_alone(status: &NodeStatus) -> bool {
@@ -90,10 +107,12 @@ impl Servers {
         let mut statuses = BTreeMap::new();
         let mut disks = BTreeMap::new();
         let mut erased = BTreeMap::new();
+        let mut last_entries = BTreeMap::new();
         let mut limit = RESPONSE_TIMEOUT;
         while let Ok(Some(result)) = timeout(limit, queries.join_next()).await {
-            let Ok(Some(Report { status, disk })) = result else { continue };
+            let Ok(Some(Report { status, disk, last_entry })) = result else { continue };
             let server = status.server;
+            last_entries.extend(last_entry.map(|entry| (server, entry)));
             if !record.is_some_and(|record| record.is_erased(server, disk)) {
                 limit = NEXT_STATUS_TIMEOUT;
                 disks.insert(server, disk);
@@ -108,7 +127,7 @@ impl Servers {
         // A request must not reach a second cluster.
         addresses.retain(|server, _| statuses.contains_key(server));
         let cluster = Cluster::new(addresses.into_values().collect(), options);
-        Servers { cluster, statuses, disks, erased }
+        Servers { cluster, statuses, disks, erased, last_entries }
     }
 
     /// Returns the cluster as seen by the most up-to-date servers. A leader is reported only if a
@@ -116,9 +135,14 @@ impl Servers {
     /// later membership changes.
     pub(crate) fn cluster_state(&self) -> Option<ClusterState> {
         let participants = self.statuses.values().filter(|status| !status.removed);
-        // Prefer a leader that is its only member: it may have created a second cluster.
+        // Prefer a leader that is its only member: it may have created a second cluster. Without a
+        // leader, the most up-to-date log has the latest members.
+        let log_of = |status: &NodeStatus| self.last_entries.get(&status.server);
+        let are_logs_known = participants.clone().all(|status| log_of(status).is_some());
         let latest_status = participants.max_by_key(|status| {
-            (leads_alone(status), status.role == Role::Leader, status.term, status.commit_index)
+            let is_leader = status.role == Role::Leader;
+            let log = if are_logs_known { log_of(status) } else { None };
+            (leads_alone(status), is_leader, log, status.term, status.commit_index)
         })?;
 
         let mut voters = BTreeSet::new();
@@ -165,8 +189,11 @@ impl Servers {
     pub(crate) async fn join_token(&self, lifetime: Duration) -> Result<JoinToken, StepError> {
         self.request(async |node| {
             let token = node.join_token(context(), lifetime.as_secs()).await?;
-            // Report every refusal as `NoLeader`, which makes the request go on to the next server.
-            Ok(token.map_err(|_| NodeError::NoLeader))
+            // `NoLeader` makes the request go on to the next server.
+            Ok(match token {
+                Err(NodeError::Invalid(_) | NodeError::Auth(_)) => Err(NodeError::NoLeader),
+                token => token,
+            })
         })
         .await
     }
@@ -192,11 +219,15 @@ impl Servers {
             Ok(Ok(None)) => Ok(()),
             Ok(Ok(Some(reason))) => Err(StepError::Transient(reason)),
             Ok(Err(error @ NodeError::Invalid(_))) => Err(to_step_error(&error)),
-            // A leader that runs the first release does not support this call.
-            _ if self.all_ready_except(server, &state) => Ok(()),
+            // The first release lacks this call. From a later one, only a permit is a permission.
+            _ if self.has_first_version() && self.all_ready_except(server, &state) => Ok(()),
             Ok(Err(error)) => Err(to_step_error(&error)),
             Err(error) => Err(StepError::Transient(error.to_string())),
         }
+    }
+
+    fn has_first_version(&self) -> bool {
+        self.statuses.values().any(|status| status.version == FIRST_VERSION)
     }
 
     fn all_ready_except(&self, server: Server, state: &ClusterState) -> bool {
@@ -220,6 +251,10 @@ impl Servers {
 fn to_step_error(error: &NodeError) -> StepError {
     match error {
         NodeError::Invalid(error) => StepError::refused(error.clone()),
+        // This is one server's response. Another one may have applied the request.
+        NodeError::NoLeader => {
+            StepError::Transient("no leader has confirmed the request".to_owned())
+        }
         error => StepError::Transient(error.to_string()),
     }
 }

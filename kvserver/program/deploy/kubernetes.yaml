@@ -107,9 +107,9 @@ spec:
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: KVSERVER_CONFIG, value: /settings/$(POD).yaml}
-            - {name: KVSERVER_CLUSTER_LISTEN, value: "0.0.0.0:7001"}
-            - {name: KVSERVER_API_LISTEN, value: "0.0.0.0:8080"}
-            - {name: KVSERVER_HEALTH_LISTEN, value: "0.0.0.0:8090"}
+            - {name: KVSERVER_CLUSTER_LISTEN, value: "[::]:7001"}
+            - {name: KVSERVER_API_LISTEN, value: "[::]:8080"}
+            - {name: KVSERVER_HEALTH_LISTEN, value: "[::]:8090"}
             - {name: KVSERVER_SECURITY_UNPROTECTED, value: "true"}
             #TLS - {name: KVSERVER_SECURITY_AUTHORITY, value: /certificates/ca.pem}
             #TLS - {name: KV_TLS, value: /certificates}

@@ -46,18 +46,20 @@ impl Objects<'_> {
         let is_enrolled = self.enrolled_servers.contains(&server);
         let mounts_authority = uses_tokens(template) && !is_enrolled;
 
+        // `[::]` covers both families, but versions before 0.7.0 fail with it on a node without IPv6.
+        let any_address = if self.is_ipv4_only { "0.0.0.0" } else { "[::]" };
         let mut settings = vec![
             ("KVSERVER_ID", server.to_string()),
             ("KVSERVER_CLUSTER_NAME", self.cluster_name()),
-            ("KVSERVER_CLUSTER_LISTEN", format!("0.0.0.0:{PORT}")),
-            ("KVSERVER_API_LISTEN", format!("0.0.0.0:{HTTP_PORT}")),
-            ("KVSERVER_HEALTH_LISTEN", format!("0.0.0.0:{HEALTH_PORT}")),
+            ("KVSERVER_CLUSTER_LISTEN", format!("{any_address}:{PORT}")),
+            ("KVSERVER_API_LISTEN", format!("{any_address}:{HTTP_PORT}")),
+            ("KVSERVER_HEALTH_LISTEN", format!("{any_address}:{HEALTH_PORT}")),
             // For running `kv` in the pod.
             ("KV_SERVERS", self.address(server)),
         ];
         settings.extend(self.security_settings(server, mounts_authority));
         if TemplateSettings::of(template).etcd {
-            settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
+            settings.push(("KVSERVER_ETCD_LISTEN", format!("{any_address}:{ETCD_PORT}")));
         }
         settings.extend(self.membership_settings(server, start, members));
 

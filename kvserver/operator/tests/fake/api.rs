@@ -11,6 +11,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
+use std::time::Instant;
 use tower_service::Service;
 
 /// The objects, by kind and name. Clones share them.
@@ -27,6 +28,12 @@ pub(crate) struct Store {
     pub(crate) refusals: BTreeMap<(&'static str, &'static str), (StatusCode, &'static str)>,
     /// If set, the first request with each method and path gets no response, and is noted here.
     pub(crate) unanswered: Option<BTreeSet<String>>,
+    /// Whether pods and services have IPv6 addresses instead of IPv4 addresses.
+    pub(crate) is_ipv6: bool,
+    /// If set, requests of this method get 429, with this header `Retry-After`.
+    pub(crate) throttled: Option<(Method, &'static str)>,
+    /// When requests got 429.
+    pub(crate) throttled_at: Vec<Instant>,
 }
 
 type ApiResult = Result<Value, (StatusCode, &'static str)>;
@@ -69,6 +76,9 @@ impl Store {
         object["metadata"]["uid"] = format!("{name}-{}", self.version).into();
         object["metadata"]["generation"] = 1.into();
         object["metadata"]["namespace"] = "default".into();
+        if kind == "services" {
+            object["spec"]["ipFamilies"] = json!([if self.is_ipv6 { "IPv6" } else { "IPv4" }]);
+        }
         Ok(self.put(kind, object))
     }
 
@@ -136,6 +146,14 @@ impl Store {
     }
 }
 
+/// Rejects a request as Kubernetes' flow control does, with text instead of JSON.
+fn throttle(store: &mut Store, method: &Method) -> Option<Response<Body>> {
+    let (_, seconds) = store.throttled.clone().filter(|(throttled, _)| throttled == method)?;
+    store.throttled_at.push(Instant::now());
+    let response = Response::builder().status(429).header("retry-after", seconds);
+    response.body(b"Too many requests, please try again later.\n".to_vec().into()).ok()
+}
+
 /// Returns whether an object matches a request's selector.
 fn is_selected(object: &Value, query: &str) -> bool {
     let query = percent_encoding::percent_decode_str(query).decode_utf8_lossy().into_owned();
@@ -169,6 +187,9 @@ impl Service<Request<Body>> for FakeApi {
         let api = self.clone();
         Box::pin(async move {
             let (head, body) = request.into_parts();
+            if let Some(response) = throttle(&mut api.lock(), &head.method) {
+                return Ok(response);
+            }
             let body = body.collect_bytes().await.expect("the request body is in memory");
             let body = serde_json::from_slice(&body).unwrap_or_default();
             let query = head.uri.query().unwrap_or_default();

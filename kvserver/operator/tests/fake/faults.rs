@@ -2,6 +2,7 @@
 
 use crate::node::{FAILED_NODE, IMAGE};
 use crate::{Kubernetes, block_on_local};
+use http::Method;
 use operator::{Api, run};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -12,7 +13,7 @@ const LONG_AGO: &str = "2026-01-01T00:00:00Z";
 
 impl Kubernetes {
     /// Changes a pod, and takes it from the fake kubelet, which kills its program.
-    async fn freeze_pod(&self, name: &str, change: impl Fn(&mut Value)) {
+    pub(crate) async fn freeze_pod(&self, name: &str, change: impl Fn(&mut Value)) {
         self.wait_until(name, || self.api.lock().get("pods", name).is_some()).await;
         // The kubelet may be about to write the status once more.
         for _ in 0..2 {
@@ -106,6 +107,28 @@ fn a_pod_that_does_not_stop_is_no_reason_to_delete_its_node() {
             assert!(!kubernetes.cluster().to_string().contains("delete node"));
         });
     }
+}
+
+#[test]
+fn throttling_is_obeyed_and_not_taken_for_silence() {
+    block_on_local(async {
+        let kubernetes = Kubernetes::with_cluster(&json!({ "image": "none", "replicas": 1 }));
+        kubernetes.api.lock().throttled = Some((Method::PUT, "3"));
+        let client = kube::Client::new(kubernetes.api.clone(), "default");
+        let mut api = Api::new(client, "default".to_owned());
+        api.timeout = Duration::from_secs(4);
+        spawn_local(run(api));
+        kubernetes.wait_until("a retry", || kubernetes.api.lock().throttled_at.len() > 1).await;
+        let times = kubernetes.api.lock().throttled_at.clone();
+        assert!(times[1] - times[0] >= Duration::from_secs(3), "{times:?}");
+
+        kubernetes.api.lock().throttled = None;
+        kubernetes.wait_until("a pod", || !kubernetes.servers().is_empty()).await;
+        kubernetes.api.lock().throttled = Some((Method::DELETE, "soon"));
+        // This makes the operator delete the pod, which lacks its image.
+        kubernetes.patch("imagePullPolicy", "Always".into());
+        kubernetes.wait_for_message("the API server is throttling").await;
+    });
 }
 
 #[test]

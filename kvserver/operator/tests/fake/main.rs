@@ -7,6 +7,7 @@ mod authority;
 mod faults;
 mod manifests;
 mod node;
+mod recovery;
 mod refusals;
 
 use api::FakeApi;
@@ -34,11 +35,16 @@ impl Kubernetes {
     fn with_cluster(spec: &Value) -> Kubernetes {
         println!("the Kubernetes API server and its node are fakes; the servers are real");
         let api = FakeApi::default();
+        let kubernetes = Kubernetes { node: FakeNode::start(api.clone()), api };
+        kubernetes.create_cluster(spec);
+        kubernetes
+    }
+
+    fn create_cluster(&self, spec: &Value) {
         let cluster = json!({
             "apiVersion": "raftlab.io/v1", "kind": "RaftCluster", "metadata": { "name": "kv", "namespace": "default" }, "spec": spec,
         });
-        api.lock().create("raftclusters", cluster).expect("the cluster does not exist yet");
-        Kubernetes { node: FakeNode::start(api.clone()), api }
+        self.api.lock().create("raftclusters", cluster).expect("the cluster does not exist yet");
     }
 
     /// Starts another operator.
@@ -241,6 +247,24 @@ fn a_cluster_grows_and_shrinks_under_two_operators() {
         kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s3", "s4"]);
         kubernetes.assert_authority_replaced().await;
+    });
+}
+
+#[test]
+fn a_cluster_works_with_only_ipv6() {
+    block_on_local(async {
+        let spec = json!({ "image": IMAGE, "replicas": 1, "joinTokens": true, "etcd": true });
+        let kubernetes = Kubernetes::with_cluster(&spec);
+        kubernetes.api.lock().is_ipv6 = true;
+        kubernetes.start_operator();
+        kubernetes.wait_until("a pod", || !kubernetes.servers().is_empty()).await;
+        let settings = json!(kubernetes.pod_field("/spec")).to_string();
+        assert_eq!(settings.matches("_LISTEN").count(), settings.matches("[::]:").count());
+
+        kubernetes.wait_until_ready().await;
+        kubernetes.patch("replicas", 2.into());
+        kubernetes.wait_until_ready().await;
+        assert!(kubernetes.pod_field("/status/podIP")[1].to_string().contains(':'));
     });
 }
 

@@ -9,6 +9,7 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -113,6 +114,13 @@ impl Kubelet {
         address(self.ports[0], server)
     }
 
+    /// Returns a pod's IP address. A machine has only one IPv6 loopback address, so the IPv6
+    /// addresses here are mapped to IPv4.
+    fn pod_ip(&self, server: u8) -> IpAddr {
+        let prefix = if self.api.lock().is_ipv6 { "::ffff:" } else { "" };
+        format!("{prefix}{}", self.address(server)).parse().expect("an IP address")
+    }
+
     fn sync_pods(&mut self) {
         let pods = self.api.lock().list("pods");
         for pod in &pods {
@@ -171,7 +179,7 @@ impl Kubelet {
         let ready = is_ready(&format!("{address}:{}", self.ports[1]));
         json!({
             "phase": "Running",
-            "podIP": address,
+            "podIP": self.pod_ip(server_id(pod)),
             "conditions": [{ "type": "Ready", "status": if ready { "True" } else { "False" } }],
             "containerStatuses": [{
                 "name": "one", "image": "", "imageID": "", "ready": ready, "restartCount": 0, "state": { "running": {} },
@@ -234,19 +242,26 @@ impl Kubelet {
                 .expect("the file is written");
         }
         // Translate names, addresses and directories as Kubernetes would.
-        let pod_address = self.address(server_id(pod));
+        let host = |server| match self.pod_ip(server) {
+            IpAddr::V4(address) => address.to_string(),
+            IpAddr::V6(address) => format!("[{address}]"),
+        };
+        let pod_address = host(server_id(pod));
+        let any_address = if self.api.lock().is_ipv6 { "[::]" } else { "0.0.0.0" };
         let translate = |text: &Value| {
             let mut text = text.as_str().unwrap_or_default().to_owned();
             for server in 1..=255 {
-                text =
-                    text.replace(&format!("s{server}.kv:"), &format!("{}:", self.address(server)));
+                text = text.replace(&format!("s{server}.kv:"), &format!("{}:", host(server)));
             }
-            text.replace("0.0.0.0:8080", &format!("{}:{}", pod_address, self.ports[0]))
-                .replace("0.0.0.0:8090", &format!("{}:{}", pod_address, self.ports[1]))
-                .replace("0.0.0.0", &pod_address)
-                .replace("/certificates", &certificates.to_string_lossy())
-                .replace("/authority", &certificates.to_string_lossy())
-                .replace("/data", &data.to_string_lossy())
+            text.replace(
+                &format!("{any_address}:8080"),
+                &format!("{}:{}", pod_address, self.ports[0]),
+            )
+            .replace(&format!("{any_address}:8090"), &format!("{}:{}", pod_address, self.ports[1]))
+            .replace(any_address, &pod_address)
+            .replace("/certificates", &certificates.to_string_lossy())
+            .replace("/authority", &certificates.to_string_lossy())
+            .replace("/data", &data.to_string_lossy())
         };
         command
             .args(container["args"].as_array()?.iter().map(translate))

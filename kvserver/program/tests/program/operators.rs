@@ -100,7 +100,7 @@ fn pod_settings_are_valid_with_and_without_certificates() {
                 [("/certificates", folder_path), ("/settings", folder_path), ("$(POD)", pod)];
             let stdout = check(environment(&text), &replacements);
             let expected = format!(
-                "\n{server} listens on 0.0.0.0:7001; HTTP: 0.0.0.0:8080; health: 0.0.0.0:8090"
+                "\n{server} listens on [::]:7001; HTTP: [::]:8080; health: [::]:8090"
             );
             assert!(
                 stdout.contains(&expected)
