@@ -2,8 +2,8 @@
 //! cause of a failure.
 //!
 //! Invariant: every command starts with the deadline, and [`Requester::enforce_deadline`] ends it
-//! there, whatever it is waiting for. An open-ended command is freed from the deadline only once the
-//! cluster has executed its first request.
+//! there, whatever it is waiting for. An open-ended command is freed from the deadline only once
+//! the cluster has executed its first request.
 
 use crate::Failure;
 use crate::requester::Requester;

@@ -1,7 +1,7 @@
 //! The link to the next page of a list.
 //!
 //! Invariant: the server accepts every link that it returns. A key may be longer than any URL, so
-//! the link then contains the start of the key and a checksum, with which the server finds it again.
+//! the link then contains the start of the key and a checksum, by which the server finds it.
 
 use crate::App;
 use crate::answer::{ApiError, consistency_name};

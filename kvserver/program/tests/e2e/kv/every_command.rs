@@ -1,5 +1,5 @@
-//! The rules that hold for every command of `kv`. A new command fails these tests until it has a row
-//! in [`COMMANDS`], and a new global option until it has a check.
+//! The rules that hold for every command of `kv`. A new command fails these tests until it has a
+//! row in [`COMMANDS`], and a new global option until it has a check.
 
 use super::command::{Kv, Output, command, run, start_three_servers};
 use super::several_items as items;
