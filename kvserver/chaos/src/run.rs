@@ -76,7 +76,7 @@ pub struct MemoryUse {
     pub server: String,
     /// The use when the clients started.
     pub initial: Option<u64>,
-    /// The lowest use after the last fault.
+    /// The lowest use since the cluster recovered, or the last one if it never did.
     pub at_end: Option<u64>,
 }
 
@@ -373,9 +373,10 @@ fn wait_for_recovery(
             recovery_time = Some(healed_at.elapsed());
         }
         // A server may briefly need far more memory, for example for a snapshot. That is not a
-        // leak.
+        // leak. But one that is still starting needs next to none, so only later samples are kept.
         for (min_memory, server) in min_memory.iter_mut().zip(&testbed.servers) {
-            *min_memory = server.memory().into_iter().chain(*min_memory).min();
+            let earlier = if recovery_time.is_some() { *min_memory } else { None };
+            *min_memory = server.memory().into_iter().chain(earlier).min();
         }
     }
     let (recorded, final_reads) = clients.end(Phase::End, testbed, ticker)?;
