@@ -17,8 +17,8 @@ use std::future::Future;
 use std::rc::Rc;
 use tokio::sync::oneshot;
 
-/// The maximum command length: half of a connection's default message size limit.
-pub const MAX_COMMAND_BYTES: usize = 8 << 20;
+/// The maximum command length: three quarters of a connection's default message size limit.
+pub const MAX_COMMAND_BYTES: usize = 12 << 20;
 
 /// A handle for a running Raft server. Clones refer to the same server.
 #[derive(Clone)]

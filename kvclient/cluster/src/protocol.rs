@@ -165,8 +165,10 @@ impl From<Page> for Pairs {
     }
 }
 
-/// Maximum size of a request to the store, as encoded in its log. etcd has the same limit.
+/// The default limit for a request to the store, as encoded in its log. etcd has the same one.
 pub const MAX_REQUEST_BYTES: usize = 3 << 19;
+/// The highest value to which a server can raise that limit. etcd recommends no more.
+pub const HIGHEST_REQUEST_LIMIT: usize = 10 << 20;
 
 /// The error for binary or empty values in a cluster that has not migrated to the store.
 pub const TEXT_ONLY_MESSAGE: &str = "this cluster still runs the key/value service of earlier \

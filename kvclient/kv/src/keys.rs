@@ -9,7 +9,9 @@ use crate::show::{escape_line, is_closed, print, print_bytes, print_json, print_
 use anyhow::ensure;
 use clap::Args;
 use kv_cluster::json::{KeyValue, key_value};
-use kv_cluster::protocol::{Consistency, MAX_REQUEST_BYTES, ReadInfo, TEXT_ONLY_MESSAGE};
+use kv_cluster::protocol::{
+    Consistency, HIGHEST_REQUEST_LIMIT, MAX_REQUEST_BYTES, ReadInfo, TEXT_ONLY_MESSAGE,
+};
 use kv_store::{
     Bytes, Command, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Pair, Put, Read,
     Relation, Txn,
@@ -124,6 +126,17 @@ impl Requester {
         self.execute(&Command::Do(Operation::Put(put))).await.map(drop)
     }
 
+    /// Finds out whether the servers would accept a put of this size, without changing anything.
+    pub(crate) async fn try_put_size(&self, key: &[u8], value: &[u8]) -> Result<(), Failure> {
+        /// What a transaction adds to the size of its only operation.
+        const TXN_BYTES: usize = 4;
+
+        // A transaction without conditions never executes its second branch.
+        let put = Put::new(key, &value[..value.len().saturating_sub(TXN_BYTES)]);
+        let txn = Txn { failure: vec![Operation::Put(put)], ..Txn::default() };
+        self.execute(&Command::Do(Operation::Txn(txn))).await.map(drop)
+    }
+
     async fn require_store(&self) -> Result<(), Failure> {
         if self.runs_store().await? {
             Ok(())
@@ -167,20 +180,35 @@ fn check_size(key: &[u8], value: &[u8]) -> Result<(), Failure> {
     validate_pair(key, value).map_err(|error| Failure::Usage(error.to_string()))
 }
 
-/// Checks that the key is not empty and that the key and value are within the store's size limit.
+/// Returns how much of a request's size limit is left for this key and value.
+fn room_in(request_bytes: usize, key: &[u8], value: &[u8]) -> usize {
+    // Servers limit the encoded request, in which a length takes one byte for every seven bits.
+    let length_bytes = |field: &[u8]| field.len().max(1).ilog2() as usize / 7 + 1;
+    request_bytes - MIN_PUT_BYTES - length_bytes(key) - length_bytes(value)
+}
+
+/// Whether only servers with a raised limit accept this pair.
+pub(crate) fn needs_raised_limit(key: &[u8], value: &[u8]) -> bool {
+    key.len() + value.len() > room_in(MAX_REQUEST_BYTES, key, value)
+}
+
+/// Checks that the key is not empty, and that servers with the highest limit would accept the pair.
 pub(crate) fn validate_pair(key: &[u8], value: &[u8]) -> anyhow::Result<()> {
     let bytes = key.len() + value.len();
     ensure!(!key.is_empty(), "the key must not be empty");
 
-    // Servers limit the encoded request, in which a length takes one byte for every seven bits.
-    let length_bytes = |field: &[u8]| field.len().max(1).ilog2() as usize / 7 + 1;
-    let limit = MAX_REQUEST_BYTES - MIN_PUT_BYTES - length_bytes(key) - length_bytes(value);
+    let limit = room_in(HIGHEST_REQUEST_LIMIT, key, value);
     ensure!(
         bytes <= limit,
-        "{} and its value total {bytes} bytes, but the limit is {limit}. Split the value",
-        quoted(&key[..key.len().min(MAX_QUOTED_KEY_BYTES)])
+        "{} and its value total {bytes} bytes, but no server accepts more than {limit}. Split the value",
+        quoted_start(key)
     );
     Ok(())
+}
+
+/// Quotes a key that may be too long for a message.
+pub(crate) fn quoted_start(key: &[u8]) -> String {
+    quoted(&key[..key.len().min(MAX_QUOTED_KEY_BYTES)])
 }
 
 pub(crate) async fn put(
@@ -326,6 +354,8 @@ fn read_value(value: Value) -> Result<Bytes, Failure> {
     match (value.value, value.file) {
         (Some(value), _) if *value != *b"-" => Ok(value),
         // Without a file, the value is `-`, which stands for standard input.
-        (_, file) => read_input(&file.unwrap_or("-".into()), MAX_REQUEST_BYTES).map(Bytes::from),
+        (_, file) => {
+            read_input(&file.unwrap_or("-".into()), HIGHEST_REQUEST_LIMIT).map(Bytes::from)
+        }
     }
 }

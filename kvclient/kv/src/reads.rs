@@ -244,9 +244,13 @@ impl<'a> Pages<'a> {
         mut hidden: HiddenPairs,
     ) -> Result<Option<Pairs>, Failure> {
         let Some(read) = hidden.next_read() else { return Ok(None) };
-        let Some(result) = self.requester.find_in_store(&read, self.consistency).await? else {
-            return Ok(None);
-        };
+        let mut result = self.requester.find_in_store(&read, self.consistency).await?;
+        if result.is_none() {
+            // If the servers' limit for a request was raised, a page may not fit into a response.
+            let one_pair = Read { limit: Some(1), ..read };
+            result = self.requester.find_in_store(&one_pair, self.consistency).await?;
+        }
+        let Some(result) = result else { return Ok(None) };
         // These reads have no log index or revision to report. `Pages::next` ends the listing.
         let read_info = ReadInfo { consistency: self.consistency, index: 0, age_ms: None };
         let pairs = hidden.advance(result);

@@ -8,7 +8,7 @@ use crate::requester::Requester;
 use crate::show::{confirm, escape_line, is_closed, note, print, print_json};
 use clap::Args;
 use kv_cluster::auth::keys_with_prefix;
-use kv_cluster::protocol::{Consistency, Events, MAX_REQUEST_BYTES};
+use kv_cluster::protocol::{Consistency, Events, HIGHEST_REQUEST_LIMIT};
 use kv_cluster::{NodeClient, json};
 use kv_store::{
     Bytes, Command, CommandError, Delete, Done, Event, Keys, LeaseId, Operation, Pair, Read,
@@ -38,7 +38,7 @@ pub(crate) async fn txn(requester: &Requester, text: String) -> Result<(), Failu
     let text = if text == "-" {
         // JSON can escape each byte as six characters.
         let input = requester
-            .wait_for_input(|| crate::input::read_input("-".as_ref(), 6 * MAX_REQUEST_BYTES))?;
+            .wait_for_input(|| crate::input::read_input("-".as_ref(), 6 * HIGHEST_REQUEST_LIMIT))?;
         labrpc::schema::text::decode(&input)
             .map_err(|error| Failure::Usage(format!("cannot read standard input: {error}")))?
     } else {

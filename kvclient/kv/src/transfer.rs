@@ -2,14 +2,14 @@
 
 use crate::Failure;
 use crate::bytes::{as_text_pair, quoted};
-use crate::keys::validate_pair;
+use crate::keys::{needs_raised_limit, quoted_start, validate_pair};
 use crate::output::{Output, is_stdout};
 use crate::reads::{Pages, Selection};
 use crate::requester::Requester;
 use crate::show::note;
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
-use kv_cluster::protocol::{Consistency, Pairs, TEXT_ONLY_MESSAGE};
+use kv_cluster::protocol::{Consistency, HIGHEST_REQUEST_LIMIT, Pairs, TEXT_ONLY_MESSAGE};
 use kv_cluster::transfer::{
     AnyEntry, Batch, BinaryBatch, Entry, Export, Format, ReadError, SkippedKeys,
 };
@@ -136,10 +136,22 @@ pub(crate) async fn import(
             return Err(Failure::Usage(reason.to_owned()));
         }
     };
-    let (name, input) = requester.wait_for_input(|| open(file, format))?;
+    let Input { name, reader, largest } = requester.wait_for_input(|| open(file, format))?;
+    if let Some(LargePair { key, value }) = largest {
+        requester.try_put_size(&key, &value).await.map_err(|failure| match failure {
+            Failure::Usage(reason) => Failure::Usage(format!(
+                "{name}: {}: {reason}. Nothing was written",
+                quoted_start(&key)
+            )),
+            failure => failure,
+        })?;
+    }
+
     let (sender, mut batches) = mpsc::channel(2);
     // Not a blocking task: after an error, the runtime would wait for it until the input ends.
-    std::thread::spawn(move || kv_cluster::transfer::send_all(input, format, &sender));
+    std::thread::spawn(move || {
+        kv_cluster::transfer::send_within(reader, format, HIGHEST_REQUEST_LIMIT, &sender)
+    });
 
     let clients = requester.clients(IMPORT_CLIENTS).await?;
     let mut import =
@@ -265,8 +277,11 @@ impl Import<'_> {
         let puts = binary.into_iter().map(async |(key, value)| {
             // Invalid input ends the import, as it does for a file that can be validated first.
             validate_pair(&key, &value).map_err(|error| Failure::Usage(error.to_string()))?;
+            let may_be_too_large = needs_raised_limit(&key, &value);
             match self.requester.put_bytes(key[..].into(), value.into(), None).await {
-                Err(reason @ Failure::Usage(_)) => self.refused.add(&key, &reason),
+                Err(reason @ Failure::Usage(_)) if !may_be_too_large => {
+                    self.refused.add(&key, &reason)
+                }
                 result => result?,
             }
             Ok(())
@@ -289,30 +304,59 @@ impl Import<'_> {
     }
 }
 
-/// Opens a file and returns it along with its display name. A regular file is validated first, so
-/// that nothing is imported from an invalid file.
-fn open(path: &Path, format: Option<Format>) -> Result<(String, Box<dyn Read + Send>), Failure> {
+/// What is imported.
+struct Input {
+    /// Its name in messages.
+    name: String,
+    reader: Box<dyn Read + Send>,
+    /// Its largest pair, if it could be validated and that pair exceeds the default limit.
+    largest: Option<LargePair>,
+}
+
+struct LargePair {
+    key: Vec<u8>,
+    value: Vec<u8>,
+}
+
+/// Opens a file. A regular file is validated first, so that nothing is imported from an invalid one.
+fn open(path: &Path, format: Option<Format>) -> Result<Input, Failure> {
     if path == Path::new("-") {
-        return Ok(("standard input".to_owned(), Box::new(io::stdin())));
+        let name = "standard input".to_owned();
+        return Ok(Input { name, reader: Box::new(io::stdin()), largest: None });
     }
     let name = path.display().to_string();
     let read_error = |error: io::Error| Failure::Usage(format!("cannot read {name}: {error}"));
     let mut file = File::open(path).map_err(read_error)?;
+    let mut largest = None;
     if file.metadata().map_err(read_error)?.is_file() {
-        validate(&file, format)
+        largest = validate(&file, format)
             .map_err(|error| Failure::Usage(format!("{name}: {error}. Nothing was written")))?;
         file.rewind().map_err(read_error)?;
     }
-    Ok((name, Box::new(file)))
+    Ok(Input { name, reader: Box::new(file), largest })
 }
 
-/// Validates a file.
-fn validate(file: &File, format: Option<Format>) -> Result<(), ReadError<anyhow::Error>> {
-    let validate_entry = |entry| match entry {
-        AnyEntry::Text(Entry { key, value }) => validate_pair(key.as_bytes(), value.as_bytes()),
-        AnyEntry::Other(key, value) => validate_pair(&key, &value),
+/// Validates a file. Returns its largest pair if only the servers can tell whether it is too large.
+fn validate(
+    file: &File,
+    format: Option<Format>,
+) -> Result<Option<LargePair>, ReadError<anyhow::Error>> {
+    let mut largest = None;
+    let mut largest_bytes = 0;
+    let validate_entry = |entry| {
+        let (key, value) = match entry {
+            AnyEntry::Text(Entry { key, value }) => (key.into_bytes(), value.into_bytes()),
+            AnyEntry::Other(key, value) => (key, value),
+        };
+        validate_pair(&key, &value)?;
+        if needs_raised_limit(&key, &value) && key.len() + value.len() > largest_bytes {
+            largest_bytes = key.len() + value.len();
+            largest = Some(LargePair { key, value });
+        }
+        Ok(())
     };
-    kv_cluster::transfer::read_all(file, format, validate_entry)
+    kv_cluster::transfer::read_within(file, format, HIGHEST_REQUEST_LIMIT, validate_entry)?;
+    Ok(largest)
 }
 
 fn format_key_count(count: u64) -> String {

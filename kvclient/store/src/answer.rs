@@ -126,7 +126,8 @@ pub enum CommandError {
     NothingToKeep,
     /// A transaction has too many conditions or operations.
     #[error(
-        "the transaction has more than {} conditions or operations; split it",
+        "the transaction has too many conditions or operations. Split it, or raise the servers' \
+         limits.max-txn-ops, which is {} by default",
         crate::MAX_OPERATIONS
     )]
     TooManyOperations,

@@ -9,8 +9,8 @@ use crate::record::{Version, VersionRef};
 use crate::request::NO_LEASE;
 use crate::store::LeaseState;
 use crate::{
-    Answer, Bytes, Command, CommandError, Delete, Done, LeaseId, Operation, Pair, Put, Read,
-    ReadResult, Revision, Store,
+    Answer, Bytes, Command, CommandError, Delete, Done, LeaseId, MAX_OPERATIONS, Operation, Pair,
+    Put, Read, ReadResult, Revision, Store,
 };
 
 /// The number of keys that a deletion looks up at a time.
@@ -100,6 +100,20 @@ impl Store {
         command: &Command,
         max_result_bytes: usize,
     ) -> Result<Answer, CommandError> {
+        self.execute_with_limits(command, MAX_OPERATIONS, max_result_bytes)
+    }
+
+    /// Like [`execute_within`](Self::execute_within), with another limit than [`MAX_OPERATIONS`].
+    /// All servers in a cluster must use the same one for a command.
+    ///
+    /// # Errors
+    /// Returns an error, and changes nothing, if the command is invalid.
+    pub fn execute_with_limits(
+        &mut self,
+        command: &Command,
+        max_operations: usize,
+        max_result_bytes: usize,
+    ) -> Result<Answer, CommandError> {
         let bytes_before = self.total_bytes();
         let mut pending = PendingRevision {
             revision: self.revision + 1,
@@ -109,11 +123,11 @@ impl Store {
 
         let done = match command {
             Command::Do(operation) => {
-                operation.check()?;
+                operation.check_within(max_operations)?;
                 self.perform(&self.plan_and_check(operation)?, &mut pending).done
             }
             Command::DoOverlapping(operation) => {
-                operation.check_like_etcd()?;
+                operation.check_like_etcd_within(max_operations)?;
                 let plan = self.plan_and_check(operation)?;
                 plan.check_preserved_keys()?;
                 self.perform(&plan, &mut pending).done

@@ -125,6 +125,8 @@ pub(crate) struct Changes {
     pub(crate) swept_count: usize,
     /// The total size of the changes that are not compacted.
     pub(crate) bytes: u64,
+    /// The total size of all changes that were ever added.
+    pub(crate) added_bytes: u64,
     /// The memory of the deletions in the list up to and including the compacted revision.
     pub(crate) tombstone_bytes: u64,
 }
@@ -134,6 +136,7 @@ impl Changes {
         let last = self.list.iter().next_back().map(|last| (last.revision, last.order));
         assert!(last <= Some((change.revision, change.order)), "the history is out of order");
         self.bytes += change.size();
+        self.added_bytes += change.size();
         self.list.push_back(change);
     }
 

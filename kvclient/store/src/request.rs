@@ -9,8 +9,8 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::cell::Cell;
 
-/// The maximum number of conditions in a transaction, and of operations in each of its branches. A
-/// nested transaction can use only the remainder of its parent's allowance.
+/// The default limit for the conditions in a transaction, and for the operations in each of its
+/// branches. A nested transaction can use only the remainder of its parent's allowance.
 pub const MAX_OPERATIONS: usize = 128;
 
 /// The revision of the store, which increases with every write. An empty store has revision 1. It
@@ -172,7 +172,7 @@ pub struct Txn {
 fn deserialize_branch<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<Operation>, D::Error> {
-    /// More than a valid transaction can have, so that validation reports the usual error.
+    /// More than the default limit allows, so that validation reports the usual error.
     const MAX_DEPTH: usize = 2 * MAX_OPERATIONS;
     thread_local! {
         /// The number of branches being decoded. Serde cannot pass it as an argument.
@@ -313,6 +313,14 @@ impl Command {
             Command::GrantNegative { lease, seconds }
         } else {
             Command::Grant { lease, seconds }
+        }
+    }
+
+    /// Returns the operation that the command executes, if it has one.
+    pub fn operation(&self) -> Option<&Operation> {
+        match self {
+            Command::Do(operation) | Command::DoOverlapping(operation) => Some(operation),
+            _ => None,
         }
     }
 

@@ -95,6 +95,23 @@ impl Store {
         }
     }
 
+    /// Returns the history size limit in bytes.
+    pub fn history_limit(&self) -> u64 {
+        self.max_history_bytes
+    }
+
+    /// Changes the history size limit, from the next command on. All servers in a cluster must do
+    /// so between the same two commands.
+    pub fn set_history_limit(&mut self, bytes: u64) {
+        self.max_history_bytes = bytes;
+    }
+
+    /// Returns the size of all changes since this store was created or loaded, as they count towards
+    /// the history size limit. Compaction does not lower it.
+    pub fn written_bytes(&self) -> u64 {
+        self.changes.added_bytes
+    }
+
     /// Returns the revision of the last write; 1 if there has been none.
     pub fn revision(&self) -> Revision {
         self.revision

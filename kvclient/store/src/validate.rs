@@ -11,12 +11,25 @@ impl Operation {
     /// # Errors
     /// Returns an error if the operation is invalid.
     pub fn check(&self) -> Result<(), CommandError> {
-        check_keys_and_size(self, MAX_OPERATIONS)?;
+        self.check_within(MAX_OPERATIONS)
+    }
+
+    /// Like [`check`](Self::check), with another limit than [`MAX_OPERATIONS`].
+    ///
+    /// # Errors
+    /// Returns an error if the operation is invalid.
+    pub fn check_within(&self, max_operations: usize) -> Result<(), CommandError> {
+        check_keys_and_size(self, max_operations)?;
         if !self.has_one_step() {
             // Collecting the changes fails if a key is changed twice.
             collect_changes(std::slice::from_ref(self))?;
         }
         Ok(())
+    }
+
+    /// Whether this is a transaction with more conditions or operations than [`MAX_OPERATIONS`].
+    pub fn is_large(&self) -> bool {
+        check_keys_and_size(self, MAX_OPERATIONS) == Err(CommandError::TooManyOperations)
     }
 
     /// Whether at most one operation is executed, which cannot change a key twice.
@@ -34,7 +47,15 @@ impl Operation {
     /// # Errors
     /// Returns an error if etcd refuses the operation.
     pub fn check_like_etcd(&self) -> Result<(), CommandError> {
-        check_keys_and_size(self, MAX_OPERATIONS)?;
+        self.check_like_etcd_within(MAX_OPERATIONS)
+    }
+
+    /// Like [`check_like_etcd`](Self::check_like_etcd), with another limit than [`MAX_OPERATIONS`].
+    ///
+    /// # Errors
+    /// Returns an error if etcd refuses the operation.
+    pub fn check_like_etcd_within(&self, max_operations: usize) -> Result<(), CommandError> {
+        check_keys_and_size(self, max_operations)?;
         collect_changes_like_etcd(std::slice::from_ref(self))?;
         Ok(())
     }
@@ -63,29 +84,37 @@ fn check_key(key: &Bytes) -> Result<(), CommandError> {
 #[derive(Default)]
 struct Changes<'a> {
     written_keys: BTreeSet<&'a Bytes>,
+    /// Kept apart from the ranges, each of which must be compared with every later put.
+    deleted_keys: BTreeSet<&'a Bytes>,
     deleted_ranges: Vec<&'a Keys>,
 }
 
 impl<'a> Changes<'a> {
-    /// Whether these deletions include one of the written keys.
-    fn overlaps(written_keys: &BTreeSet<&Bytes>, deleted_ranges: &[&Keys]) -> bool {
-        deleted_ranges.iter().any(|keys| match keys {
-            Keys::One(key) => written_keys.contains(key),
-            // If the first written key at or after the start of the range is outside the range, so
-            // are all the others.
-            keys => written_keys
-                .range::<&Bytes, _>(keys.first()..)
-                .next()
-                .is_some_and(|key| keys.contains(key)),
-        })
+    fn add_deletion(&mut self, keys: &'a Keys) {
+        if let Keys::One(key) = keys {
+            self.deleted_keys.insert(key);
+        } else {
+            self.deleted_ranges.push(keys);
+        }
+    }
+
+    /// Whether these changes delete one of the written keys.
+    fn deletes_any(&self, written_keys: &BTreeSet<&'a Bytes>) -> bool {
+        // If the first written key at or after the start of a range is outside the range, so are
+        // all the others.
+        let has_written_key = |keys: &&Keys| {
+            let first_written = written_keys.range::<&Bytes, _>(keys.first()..).next();
+            first_written.is_some_and(|key| keys.contains(key))
+        };
+        !written_keys.is_empty()
+            && (!self.deleted_keys.is_disjoint(written_keys)
+                || self.deleted_ranges.iter().any(has_written_key))
     }
 
     /// Adds the changes of a later operation in the same branch. Deleting a key twice is allowed,
     /// because the second deletion has no effect.
     fn append(&mut self, next: Changes<'a>) -> Result<(), CommandError> {
-        if self.conflicts_with_writes(&next)
-            || Changes::overlaps(&self.written_keys, &next.deleted_ranges)
-        {
+        if self.conflicts_with_writes(&next) || next.deletes_any(&self.written_keys) {
             return Err(CommandError::ChangedTwice);
         }
         self.merge(next);
@@ -93,14 +122,14 @@ impl<'a> Changes<'a> {
     }
 
     /// Whether `next` writes a key that these changes write or delete.
-    fn conflicts_with_writes(&self, next: &Changes<'_>) -> bool {
-        !self.written_keys.is_disjoint(&next.written_keys)
-            || Changes::overlaps(&next.written_keys, &self.deleted_ranges)
+    fn conflicts_with_writes(&self, next: &Changes<'a>) -> bool {
+        !self.written_keys.is_disjoint(&next.written_keys) || self.deletes_any(&next.written_keys)
     }
 
     fn merge(&mut self, mut other: Changes<'a>) {
         // `append` would rebuild the whole set for every operation.
         self.written_keys.extend(other.written_keys);
+        self.deleted_keys.extend(other.deleted_keys);
         self.deleted_ranges.append(&mut other.deleted_ranges);
     }
 }
@@ -110,21 +139,18 @@ impl<'a> Changes<'a> {
 fn collect_changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     let mut total = Changes::default();
     for operation in operations {
-        total.append(match operation {
-            Operation::Read(_) => Changes::default(),
-            Operation::Put(put) => {
-                Changes { written_keys: [&put.key].into(), deleted_ranges: Vec::new() }
-            }
-            Operation::Delete(delete) => {
-                Changes { written_keys: BTreeSet::new(), deleted_ranges: vec![&delete.keys] }
-            }
+        let mut next = Changes::default();
+        match operation {
+            Operation::Read(_) => {}
+            Operation::Put(put) => next.written_keys = [&put.key].into(),
+            Operation::Delete(delete) => next.add_deletion(&delete.keys),
             Operation::Txn(txn) => {
                 // Only one of the branches is executed, so both may change the same keys.
-                let mut branches = collect_changes(&txn.success)?;
-                branches.merge(collect_changes(&txn.failure)?);
-                branches
+                next = collect_changes(&txn.success)?;
+                next.merge(collect_changes(&txn.failure)?);
             }
-        })?;
+        }
+        total.append(next)?;
     }
     Ok(total)
 }
@@ -144,7 +170,7 @@ fn collect_changes_like_etcd(operations: &[Operation]) -> Result<Changes<'_>, Co
         let mut next = Changes::default();
         match operation {
             Operation::Read(_) | Operation::Delete(Delete { keys: Keys::From(_), .. }) => {}
-            Operation::Delete(delete) => next.deleted_ranges.push(&delete.keys),
+            Operation::Delete(delete) => next.add_deletion(&delete.keys),
             Operation::Put(put) => next.written_keys = [&put.key].into(),
             Operation::Txn(txn) => {
                 for branch in [&txn.success, &txn.failure] {

@@ -1,32 +1,36 @@
 //! Reads request bodies, enforcing the size and time limits.
 
-use crate::App;
 use crate::answer::ApiError;
 use crate::query::Query;
+use crate::{App, Limits};
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use futures::StreamExt;
-use kv_cluster::protocol::MAX_REQUEST_BYTES;
 use tokio::sync::OwnedSemaphorePermit;
 
-/// Maximum size of a body. JSON can escape each byte of a value as six characters.
-const MAX_BODY_BYTES: usize = 6 * MAX_REQUEST_BYTES + 1024;
-/// Bodies of more than this size share [`large_bodies_bytes`], and wait until there is space.
+/// Bodies of more than this size share [`Limits::large_bodies_bytes`], and wait until there is space.
 const SMALL_BODY_BYTES: usize = 64 << 10;
 /// A body that is declared as large already waits after this many bytes.
 const FIRST_BYTES: usize = 4 << 10;
 const MAX_LARGE_BODIES_BYTES: usize = 48 << 20;
 
-/// Returns the memory for large bodies; `quota` is 0 if the server has none. It commits only a
-/// part of its quota at a time, and a write takes less memory if it waits here, still unread.
-pub(crate) fn large_bodies_bytes(quota: usize) -> usize {
-    let bytes = if quota == 0 { MAX_LARGE_BODIES_BYTES } else { quota / 8 };
-    bytes.clamp(2 * MAX_BODY_BYTES, MAX_LARGE_BODIES_BYTES)
+impl Limits {
+    /// Returns the maximum size of a body. JSON can escape each byte of a value as six characters.
+    fn max_body_bytes(&self) -> usize {
+        6 * self.request_bytes + 1024
+    }
+
+    /// Returns the memory for large bodies; `quota` is 0 if the server has none. It commits only a
+    /// part of its quota at a time, and a write takes less memory if it waits here, still unread.
+    pub(crate) fn large_bodies_bytes(&self, quota: usize) -> usize {
+        let bytes = if quota == 0 { MAX_LARGE_BODIES_BYTES } else { quota / 8 };
+        bytes.min(MAX_LARGE_BODIES_BYTES).max(2 * self.max_body_bytes())
+    }
 }
 
-/// A body, and its share of [`large_bodies_bytes`].
+/// A body, and its share of [`Limits::large_bodies_bytes`].
 struct Buffer {
     bytes: Vec<u8>,
     /// `None` while the body is small.
@@ -39,9 +43,12 @@ impl AsRef<[u8]> for Buffer {
     }
 }
 
-pub(crate) fn too_large_error() -> ApiError {
-    let message =
-        format!("a key and its value must not exceed {MAX_REQUEST_BYTES} bytes. Split the value");
+pub(crate) fn too_large_error(app: &App) -> ApiError {
+    let message = format!(
+        "a key and its value must not exceed {} bytes. Split the value, or raise the servers' \
+         limits.max-request-bytes",
+        app.limits.request_bytes
+    );
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
 }
 
@@ -58,9 +65,10 @@ pub(crate) async fn collect_for_write(
 
 /// Reads a complete body, enforcing the size and time limits.
 pub(crate) async fn collect(app: &App, body: Body) -> Result<Bytes, ApiError> {
-    let limit = body.size_hint().exact().unwrap_or(MAX_BODY_BYTES as u64);
-    if limit > MAX_BODY_BYTES as u64 {
-        return Err(too_large_error());
+    let max_bytes = app.limits.max_body_bytes() as u64;
+    let limit = body.size_hint().exact().unwrap_or(max_bytes);
+    if limit > max_bytes {
+        return Err(too_large_error(app));
     }
 
     let timed_out = "timed out while reading the request body. Send the request again";
@@ -72,7 +80,8 @@ pub(crate) async fn collect(app: &App, body: Body) -> Result<Bytes, ApiError> {
 
 /// Reads a body into memory. `limit` is its declared length, or else the maximum.
 async fn read_chunks(app: &App, body: Body, limit: usize) -> Result<Bytes, ApiError> {
-    let is_declared_large = SMALL_BODY_BYTES < limit && limit < MAX_BODY_BYTES;
+    let max_bytes = app.limits.max_body_bytes();
+    let is_declared_large = SMALL_BODY_BYTES < limit && limit < max_bytes;
     let unreserved_bytes = if is_declared_large { FIRST_BYTES } else { SMALL_BODY_BYTES };
 
     let mut buffer = Buffer { bytes: Vec::new(), permit: None };
@@ -82,8 +91,8 @@ async fn read_chunks(app: &App, body: Body, limit: usize) -> Result<Bytes, ApiEr
             ApiError::bad_request("the request body is incomplete. Send the request again")
         })?;
         let length = buffer.bytes.len() + chunk.len();
-        if length > MAX_BODY_BYTES {
-            return Err(too_large_error());
+        if length > max_bytes {
+            return Err(too_large_error(app));
         }
 
         // When the body becomes large, reserve memory for all of it at once, so that two bodies

@@ -86,10 +86,12 @@ pub struct Limits {
     pub answer: Duration,
     /// Maximum number of concurrent imports.
     pub imports: usize,
+    /// Maximum size of a key and its value, in bytes.
+    pub request_bytes: usize,
 }
 
 impl Default for Limits {
-    /// 1,000 connections and 64 in reserve, 30 s for each timeout, and 4 imports.
+    /// 1,000 connections and 64 in reserve, 30 s for each timeout, 4 imports, and 1.5 MiB.
     fn default() -> Self {
         let timeout = Duration::from_secs(30);
         Limits {
@@ -99,6 +101,7 @@ impl Default for Limits {
             body: timeout,
             answer: timeout,
             imports: 4,
+            request_bytes: kv_cluster::protocol::MAX_REQUEST_BYTES,
         }
     }
 }
@@ -204,7 +207,7 @@ impl HttpServer {
         let serves_clients = backend.sessions.is_some() && !self.only_health;
         let metrics = if serves_clients { Some(backend.metrics.clone()) } else { None };
         let quota = backend.metrics.memory_quota.get() as usize;
-        let large_bodies = Arc::new(Semaphore::new(crate::body::large_bodies_bytes(quota)));
+        let large_bodies = Arc::new(Semaphore::new(self.limits.large_bodies_bytes(quota)));
         let result_memory = crate::large::ResultMemory::new(quota);
         let limits = self.limits.clone();
         let app = App { node, backend, limits, imports, large_bodies, result_memory };

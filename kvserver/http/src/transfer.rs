@@ -214,10 +214,12 @@ async fn write_all(
     let (chunk_sender, chunks) = mpsc::channel(4);
     let (batch_sender, mut batches) = mpsc::channel(2);
     let body = body.into_data_stream();
+    let request_bytes = app.limits.request_bytes;
     tokio::task::spawn_blocking(move || {
-        kv_cluster::transfer::send_all(
+        kv_cluster::transfer::send_within(
             ChunkReader { chunks, current: Bytes::new() },
             Some(format),
+            request_bytes,
             &batch_sender,
         );
     });

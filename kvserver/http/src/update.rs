@@ -5,9 +5,7 @@ use crate::answer::ApiError;
 use crate::body::too_large_error;
 use crate::store::{execute, find};
 use crate::write::{NewValue, Write};
-use kv_cluster::protocol::{
-    Consistency, MAX_REQUEST_BYTES, NodeError, OperationResult, TEXT_ONLY_MESSAGE,
-};
+use kv_cluster::protocol::{Consistency, NodeError, OperationResult, TEXT_ONLY_MESSAGE};
 use kv_store::{
     Bytes, Command, Compare, Delete, Done, Keys, Operand, Operation, Pair, Put, Read, Relation, Txn,
 };
@@ -27,8 +25,8 @@ pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<WriteO
     if key.is_empty() {
         return Err(ApiError::bad_request("the key must not be empty"));
     }
-    if key.len() + write.len() > MAX_REQUEST_BYTES {
-        return Err(too_large_error());
+    if key.len() + write.len() > app.limits.request_bytes {
+        return Err(too_large_error(app));
     }
 
     // Prefer the legacy call, unless the key must not exist: only the store distinguishes an empty
@@ -69,8 +67,8 @@ async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<bool, Api
         let current = if needs_current { read_pair(app, key).await? } else { None };
         let mut change = match write.new_value(current.as_ref().map(|pair| &pair.value)) {
             NewValue::ConditionFailed => return Ok(false),
-            NewValue::Set(value) if key.len() + value.len() > MAX_REQUEST_BYTES => {
-                return Err(too_large_error());
+            NewValue::Set(value) if key.len() + value.len() > app.limits.request_bytes => {
+                return Err(too_large_error(app));
             }
             NewValue::Set(value) => put(key.clone(), value),
             NewValue::Delete => {

@@ -53,5 +53,5 @@ pub use offline::{
     adopt, create_cluster_early, knows_other_servers, last_entry, member_files, recover, restore,
     would_create_cluster,
 };
-pub use settings::{Service, Settings};
+pub use settings::{RequestLimits, Service, Settings};
 pub use storage::directory::DataDir;

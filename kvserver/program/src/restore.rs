@@ -4,8 +4,7 @@ use crate::Failure;
 use crate::log::print_line;
 use crate::settings::Settings;
 use kv_cluster::backup;
-use kv_cluster::protocol::MAX_REQUEST_BYTES;
-use kv_node::etcd::{EtcdSnapshot, is_etcd_snapshot};
+use kv_node::etcd::{EtcdSnapshot, OversizedKey, is_etcd_snapshot};
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek};
 use std::path::Path;
@@ -29,8 +28,15 @@ const ARCHIVE_FORMATS: [ArchiveFormat; 5] = [
     ArchiveFormat { signature: b"\xfd7zXZ", command: "unxz --stdout" },
 ];
 
+/// What only the import of an etcd snapshot depends on.
+#[derive(Clone, Copy)]
+struct EtcdImport {
+    bump_revision: bool,
+    max_request_bytes: usize,
+}
+
 /// Verifies a backup, and returns its data.
-fn open(file: &Path, bump_revision: bool) -> io::Result<Box<dyn Read>> {
+fn open(file: &Path, import: EtcdImport) -> io::Result<Box<dyn Read>> {
     let mut stream: Box<dyn Read> = if file == Path::new("-") {
         if io::stdin().is_terminal() {
             return Err(io::Error::other(
@@ -39,7 +45,7 @@ fn open(file: &Path, bump_revision: bool) -> io::Result<Box<dyn Read>> {
         }
         Box::new(io::stdin())
     } else if file.is_file() {
-        return verify(File::open(file)?, bump_revision);
+        return verify(File::open(file)?, import);
     } else {
         Box::new(File::open(file)?)
     };
@@ -51,11 +57,11 @@ fn open(file: &Path, bump_revision: bool) -> io::Result<Box<dyn Read>> {
     if backup::has_header(&bytes) || is_etcd_snapshot(&bytes) {
         stream.read_to_end(&mut bytes)?;
     }
-    verify(Cursor::new(bytes), bump_revision)
+    verify(Cursor::new(bytes), import)
 }
 
 /// Verifies a backup, or converts an etcd snapshot into one, and returns its data.
-fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Result<Box<dyn Read>> {
+fn verify(mut file: impl Read + Seek + 'static, import: EtcdImport) -> io::Result<Box<dyn Read>> {
     let mut bytes = Vec::new();
     (&mut file).take(SIGNATURE_BYTES).read_to_end(&mut bytes)?;
     if bytes.is_empty() {
@@ -73,19 +79,22 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
     }
 
     file.read_to_end(&mut bytes)?;
-    let snapshot = EtcdSnapshot::read(&bytes, bump_revision)?;
+    let snapshot = EtcdSnapshot::read(&bytes, import.bump_revision)?;
     if !snapshot.has_checksum {
         eprintln!(
             "warning: the file has no checksum. If it was copied from etcd's data directory, it \
              may lack the latest writes; `etcdctl snapshot save` includes them"
         );
     }
-    for key in &snapshot.oversized_keys {
-        eprintln!(
-            "warning: the value of `{}` is too large to be written again: a request is limited to \
-             {MAX_REQUEST_BYTES} bytes. It can be read and deleted; to update it, split or shrink it",
-            String::from_utf8_lossy(key).escape_debug()
-        );
+    for OversizedKey { key, request_bytes } in &snapshot.oversized_keys {
+        if *request_bytes > import.max_request_bytes {
+            eprintln!(
+                "warning: the value of `{}` is too large to be written again: that takes a request \
+                 of {request_bytes} bytes. It can be read and deleted. To update it, shrink it, or \
+                 raise limits.max-request-bytes",
+                String::from_utf8_lossy(key).escape_debug()
+            );
+        }
     }
     Ok(Box::new(Cursor::new(snapshot.backup)))
 }
@@ -123,7 +132,8 @@ pub(crate) fn main(
         file.display().to_string()
     };
 
-    let data = open(file, bump_revision)
+    let import = EtcdImport { bump_revision, max_request_bytes: settings.request_limits.max_bytes };
+    let data = open(file, import)
         .map_err(|error| Failure::usage(format!("cannot restore {description}: {error}")))?;
     let key_count = kv_node::restore(&settings, data)
         .map_err(|error| Failure::failed(format!("cannot restore {description}: {error}")))?;

@@ -74,7 +74,7 @@ impl<M: StateMachine> Client<M> {
     /// Executes a command exactly once, and returns its result. It waits for as long as the group
     /// has no majority. If the future is dropped, the command takes effect at most once.
     ///
-    /// A server panics if the command is too large for a log entry, which holds 8 MiB.
+    /// A server panics if the command is too large for a log entry, which holds 12 MiB.
     pub async fn execute(&self, command: M::Command) -> M::Output {
         let State { node, group, session, leader, next_number, pending } = &*self.state;
 

@@ -20,7 +20,7 @@ pub use watch::Watch;
 
 use crate::auth::keys_with_prefix;
 use crate::cluster::ClusterError;
-use crate::protocol::{Consistency, MAX_REQUEST_BYTES, NodeClient};
+use crate::protocol::{Consistency, HIGHEST_REQUEST_LIMIT, NodeClient};
 use crate::store_client::{Failure, StoreClient, random_lease_id};
 use kv_store::Command;
 use labrpc::context;
@@ -195,8 +195,8 @@ impl Client {
 
     async fn write(&self, command: Command) -> Result<Answer, Error> {
         // No server would get to refuse a request that is too large even to send.
-        if serialized_size(&command).is_ok_and(|bytes| bytes > MAX_REQUEST_BYTES) {
-            let reason = format!("the request exceeds {MAX_REQUEST_BYTES} bytes; split it");
+        if serialized_size(&command).is_ok_and(|bytes| bytes > HIGHEST_REQUEST_LIMIT) {
+            let reason = format!("the request exceeds {HIGHEST_REQUEST_LIMIT} bytes; split it");
             return Err(Cause::Invalid(reason).into());
         }
 

@@ -5,7 +5,8 @@
 //!   sequentially leaves each key with its last value.
 //! - Entries that precede an error are delivered before that error.
 
-use crate::transfer::{AnyEntry, Entry, Format, ReadError, read, read_all};
+use crate::protocol::MAX_REQUEST_BYTES;
+use crate::transfer::{AnyEntry, Entry, Format, ReadError, read, read_within};
 use std::collections::BTreeMap;
 use std::io::Read;
 use tokio::sync::mpsc::Sender;
@@ -35,8 +36,18 @@ pub fn send_all(
     format: Option<Format>,
     sender: &Sender<Result<(Batch, BinaryBatch), String>>,
 ) {
+    send_within(input, format, MAX_REQUEST_BYTES, sender);
+}
+
+/// Like [`send_all`], for servers with another limit for a request.
+pub fn send_within(
+    input: impl Read,
+    format: Option<Format>,
+    request_bytes: usize,
+    sender: &Sender<Result<(Batch, BinaryBatch), String>>,
+) {
     send_batches(
-        |on_entry| read_all(input, format, on_entry),
+        |on_entry| read_within(input, format, request_bytes, on_entry),
         |texts, binary| (texts, binary),
         sender,
     );

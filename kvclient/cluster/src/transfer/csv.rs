@@ -8,7 +8,7 @@
 //! - A file that is not declared as CSV must look like CSV (see [`FormatEvidence`]), because many
 //!   other formats also have one comma per line.
 
-use crate::transfer::limit::{MAX_ENTRY_BYTES, TooLarge};
+use crate::transfer::limit::{EntryLimit, TooLarge};
 use crate::transfer::quotes::QuoteChecker;
 use crate::transfer::{ETCD_EXPORT_HINT, Entry, EntryError, ReadError};
 use csv::ByteRecord;
@@ -103,13 +103,14 @@ struct FirstRow {
 fn read_first_row<E>(
     input: &mut impl BufRead,
     delimiter: Option<u8>,
+    limit: EntryLimit,
 ) -> Result<FirstRow, ReadError<E>> {
     let mut line = 0;
-    let bytes = read_line(input, &mut line)?;
+    let bytes = read_line(input, &mut line, limit)?;
 
     // Spreadsheets declare the delimiter on a separate line.
     if let [b's', b'e', b'p', b'=', declared] = *bytes.trim_ascii_end() {
-        let bytes = read_line(input, &mut line)?;
+        let bytes = read_line(input, &mut line, limit)?;
         let delimiter = delimiter.unwrap_or(declared);
         return Ok(FirstRow { bytes, delimiter, line, has_delimiter_line: true });
     }
@@ -126,10 +127,11 @@ pub(crate) fn read<E>(
     mut input: impl BufRead,
     delimiter: Option<u8>,
     evidence: FormatEvidence,
+    limit: EntryLimit,
     mut on_entry: impl FnMut(Entry) -> Result<(), ReadError<E>>,
 ) -> Result<(), ReadError<E>> {
     let FirstRow { bytes: first_row, delimiter, line: first_line, has_delimiter_line } =
-        read_first_row(&mut input, delimiter)?;
+        read_first_row(&mut input, delimiter, limit)?;
 
     let first_cells = parse_row(&first_row, delimiter);
     let header_columns = parse_header(&first_cells);
@@ -144,7 +146,8 @@ pub(crate) fn read<E>(
         header_columns.is_some() && first_cells.iter().skip(1).all(|cell| cell.starts_with(b" "));
 
     // Parse from the first row again, and check the quotes on the way.
-    let mut text = QuoteChecker::new(Cursor::new(first_row).chain(input), delimiter, first_line);
+    let mut text =
+        QuoteChecker::new(Cursor::new(first_row).chain(input), delimiter, first_line, limit);
     if header_columns.is_none() {
         text.reject_leading_spaces(if is_certain || evidence == FormatEvidence::Declared {
             LEADING_SPACE_MESSAGE
@@ -189,16 +192,20 @@ fn invalid<E>(line: u64, reason: impl Display) -> ReadError<E> {
 }
 
 /// Reads the next line that is not an empty row, and advances `number` to it.
-fn read_line<E>(input: &mut impl BufRead, number: &mut u64) -> Result<Vec<u8>, ReadError<E>> {
+fn read_line<E>(
+    input: &mut impl BufRead,
+    number: &mut u64,
+    limit: EntryLimit,
+) -> Result<Vec<u8>, ReadError<E>> {
     loop {
         *number += 1;
         let mut line = Vec::new();
         input
-            .take(MAX_ENTRY_BYTES as u64)
+            .take(limit.bytes() as u64)
             .read_until(b'\n', &mut line)
             .map_err(ReadError::invalid)?;
-        if line.len() == MAX_ENTRY_BYTES {
-            return Err(invalid(*number, TooLarge));
+        if line.len() == limit.bytes() {
+            return Err(invalid(*number, TooLarge(limit)));
         }
         let consists_of = |delimiter| line.trim_ascii().iter().all(|byte| *byte == delimiter);
         if line.is_empty() || !DELIMITERS.into_iter().any(consists_of) {

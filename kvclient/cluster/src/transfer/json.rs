@@ -15,7 +15,7 @@
 //! in memory.
 
 use crate::transfer::keys_only::{KeysOnlyGuard, ValueField};
-use crate::transfer::limit::LimitedJson;
+use crate::transfer::limit::{EntryLimit, LimitedJson};
 use crate::transfer::{AnyEntry, Entry, EntryError, NotText, ReadError};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -68,6 +68,7 @@ enum Producer {
 pub(crate) fn read<E>(
     input: impl Read,
     allow_binary: bool,
+    limit: EntryLimit,
     mut on_entry: impl FnMut(AnyEntry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
     // Serde's errors cannot carry the callback's error, so it is kept here while the parser stops.
@@ -83,7 +84,7 @@ pub(crate) fn read<E>(
     let size = &Cell::new(0);
     let mut entries =
         EntryReceiver { on_entry: &mut check_and_forward, flat: FlatObjectState::Possible, size };
-    let result = read_all(LimitedJson::new(input, size), &mut entries);
+    let result = read_all(LimitedJson::new(input, size, limit), &mut entries);
     match (stopped, result) {
         (Some(error), _) => Err(error),
         (None, Err(error)) => Err(ReadError::invalid(error)),

@@ -1,21 +1,33 @@
 //! Limits the size of an entry while it is read, because the parsers would buffer any amount.
 
-use crate::protocol::MAX_REQUEST_BYTES;
 use std::cell::Cell;
 use std::io::{self, Read};
 
-/// The limit for one entry in a file. The largest valid entry takes twice its size if it consists
-/// of quotes, which CSV doubles. The rest allows for other columns and fields.
-pub(crate) const MAX_ENTRY_BYTES: usize = 2 * MAX_REQUEST_BYTES + (512 << 10);
 /// What a byte outside of strings counts for: a field of a few bytes takes hundreds in memory.
 const STRUCTURE_WEIGHT: usize = 64;
+
+/// The limit for one entry in a file.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EntryLimit {
+    /// The limit for a request, which a key and its value must fit.
+    pub(crate) request_bytes: usize,
+}
+
+impl EntryLimit {
+    /// The largest valid entry takes twice its size if it consists of quotes, which CSV doubles. The
+    /// rest allows for other columns and fields.
+    pub(crate) fn bytes(self) -> usize {
+        2 * self.request_bytes + (512 << 10)
+    }
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the entry is too large, or a closing quote is missing: a key and its value must not exceed \
-     {MAX_REQUEST_BYTES} bytes"
+     {} bytes",
+    .0.request_bytes
 )]
-pub(crate) struct TooLarge;
+pub(crate) struct TooLarge(pub(crate) EntryLimit);
 
 /// Where in the JSON text the next byte is.
 #[derive(Clone, Copy)]
@@ -63,19 +75,20 @@ pub(crate) struct LimitedJson<'a, R> {
     input: R,
     /// The size of the current entry. The parser resets it after each one.
     size: &'a Cell<usize>,
+    limit: EntryLimit,
     position: Position,
 }
 
 impl<'a, R> LimitedJson<'a, R> {
-    pub(crate) fn new(input: R, size: &'a Cell<usize>) -> Self {
-        LimitedJson { input, size, position: Position::Structure }
+    pub(crate) fn new(input: R, size: &'a Cell<usize>, limit: EntryLimit) -> Self {
+        LimitedJson { input, size, limit, position: Position::Structure }
     }
 }
 
 impl<R: Read> Read for LimitedJson<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.size.get() > MAX_ENTRY_BYTES {
-            return Err(io::Error::other(TooLarge));
+        if self.size.get() > self.limit.bytes() {
+            return Err(io::Error::other(TooLarge(self.limit)));
         }
         let count = self.input.read(buffer)?;
         for &byte in &buffer[..count] {

@@ -23,12 +23,14 @@ mod limit;
 mod quotes;
 mod skipped_keys;
 
-pub use batch::{Batch, BinaryBatch, send, send_all};
+pub use batch::{Batch, BinaryBatch, send, send_all, send_within};
 pub use export::Export;
 pub use skipped_keys::SkippedKeys;
 
+use crate::protocol::MAX_REQUEST_BYTES;
 use crate::transfer::csv::FormatEvidence;
 use crate::transfer::keys_only::{KeysOnlyGuard, ValueField};
+use crate::transfer::limit::EntryLimit;
 use labrpc::schema::text::Text;
 use std::io::{BufRead, Read};
 
@@ -177,7 +179,7 @@ pub fn read<E>(
     format: Option<Format>,
     mut on_entry: impl FnMut(Entry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
-    read_entries(input, format, false, |entry| {
+    read_entries(input, format, false, EntryLimit { request_bytes: MAX_REQUEST_BYTES }, |entry| {
         on_entry(entry.into_text().expect("non-text entries have already been rejected"))
     })
 }
@@ -192,7 +194,20 @@ pub fn read_all<E>(
     format: Option<Format>,
     on_entry: impl FnMut(AnyEntry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
-    read_entries(input, format, true, on_entry)
+    read_within(input, format, MAX_REQUEST_BYTES, on_entry)
+}
+
+/// Like [`read_all`], for servers with another limit for a request.
+///
+/// # Errors
+/// Fails in the same cases.
+pub fn read_within<E>(
+    input: impl Read,
+    format: Option<Format>,
+    request_bytes: usize,
+    on_entry: impl FnMut(AnyEntry) -> Result<(), E>,
+) -> Result<(), ReadError<E>> {
+    read_entries(input, format, true, EntryLimit { request_bytes }, on_entry)
 }
 
 /// Reads a file. Unless `allow_binary` is set, a non-text entry is an error.
@@ -200,6 +215,7 @@ fn read_entries<E>(
     input: impl Read,
     format: Option<Format>,
     allow_binary: bool,
+    limit: EntryLimit,
     mut on_entry: impl FnMut(AnyEntry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
     let mut text = Text::new(std::io::BufReader::new(input));
@@ -208,16 +224,16 @@ fn read_entries<E>(
         return Err(ReadError::Invalid("the file is empty".to_owned()));
     }
     let (delimiter, evidence) = match format {
-        Some(Format::Json) => return json::read(text, allow_binary, on_entry),
+        Some(Format::Json) => return json::read(text, allow_binary, limit, on_entry),
         Some(Format::Csv { delimiter }) => (delimiter, FormatEvidence::Declared),
         _ if starts_with_json(&mut text).map_err(ReadError::invalid)? => {
-            return json::read(text, allow_binary, on_entry);
+            return json::read(text, allow_binary, limit, on_entry);
         }
         Some(Format::JsonOrCsvWithHeader) => (None, FormatEvidence::None),
         None => (None, FormatEvidence::SingleWordKeys),
     };
     let mut guard = KeysOnlyGuard::new(allow_binary);
-    csv::read(text, delimiter, evidence, |entry| {
+    csv::read(text, delimiter, evidence, limit, |entry| {
         let value_field =
             if entry.value.is_empty() { ValueField::Missing } else { ValueField::Present };
         guard.forward(AnyEntry::Text(entry), value_field, &mut on_entry)

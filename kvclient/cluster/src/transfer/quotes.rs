@@ -3,7 +3,7 @@
 //!
 //! A quoted cell starts and ends with a quote. In any other cell, quotes are ordinary characters.
 
-use crate::transfer::limit::{MAX_ENTRY_BYTES, TooLarge};
+use crate::transfer::limit::{EntryLimit, TooLarge};
 use std::io::{self, BufRead, Read};
 
 /// The parser state before the next character.
@@ -36,6 +36,7 @@ pub(crate) struct QuoteChecker<R> {
     pub(crate) row_line: u64,
     /// The length of the current row so far.
     row_bytes: usize,
+    limit: EntryLimit,
     /// The error to report for an unquoted cell with a leading space, if leading spaces are not
     /// allowed.
     leading_space_error: Option<&'static str>,
@@ -45,8 +46,8 @@ pub(crate) struct QuoteChecker<R> {
 enum QuoteError {
     #[error("line {0}: the closing quote is missing")]
     Unterminated(u64),
-    #[error("line {0}: {TooLarge}")]
-    TooLarge(u64),
+    #[error("line {0}: {1}")]
+    TooLarge(u64, TooLarge),
     #[error(
         "line {line}: unexpected text after the closing quote{}. Quote the whole cell, and double \
          each quote in it",
@@ -61,7 +62,7 @@ enum QuoteError {
 
 impl<R: BufRead> QuoteChecker<R> {
     /// `line` is the number of the first line.
-    pub(crate) fn new(input: R, delimiter: u8, line: u64) -> QuoteChecker<R> {
+    pub(crate) fn new(input: R, delimiter: u8, line: u64, limit: EntryLimit) -> QuoteChecker<R> {
         QuoteChecker {
             input,
             delimiter,
@@ -70,6 +71,7 @@ impl<R: BufRead> QuoteChecker<R> {
             start_line: line,
             row_line: line,
             row_bytes: 0,
+            limit,
             leading_space_error: None,
         }
     }
@@ -124,8 +126,8 @@ impl<R: BufRead> QuoteChecker<R> {
         if matches!((self.state, byte), (QuoteState::Start, b'\n' | b'\r')) {
             self.row_bytes = 0;
         }
-        if self.row_bytes > MAX_ENTRY_BYTES {
-            return Err(QuoteError::TooLarge(self.row_line));
+        if self.row_bytes > self.limit.bytes() {
+            return Err(QuoteError::TooLarge(self.row_line, TooLarge(self.limit)));
         }
         Ok(())
     }

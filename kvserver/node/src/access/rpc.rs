@@ -279,7 +279,8 @@ impl NodeRpc for Session {
         }
         if authorization.is_err()
             && let Command::Do(operation) = &command
-            && let Err(error) = operation.check()
+            && let Err(error) =
+                operation.check_within(self.node.settings.request_limits.max_txn_ops)
         {
             return Ok(Err(error));
         }

@@ -11,6 +11,7 @@ use crate::etcd::messages::ResponseHeader;
 use crate::etcd::status::Status;
 use crate::replication::Replica;
 use crate::requests::node_machine::NodeMachine;
+use crate::settings::RequestLimits;
 use kv_cluster::auth::Credentials;
 use kv_cluster::protocol::{Check, Consistency, Member, NodeRpc, NodeStatus};
 use kv_http::metrics::MethodMetrics;
@@ -109,8 +110,8 @@ impl Deref for ServerContext {
 
 /// The state that all etcd clients of this server share.
 pub(crate) struct Shared {
-    /// The cluster ID in response headers: a hash of the cluster's name.
-    pub(crate) cluster_id: u64,
+    /// The cluster ID in response headers, unless the cluster has a random one.
+    pub(crate) name_hash: u64,
     pub(crate) me: Server,
     /// The metrics of each known method.
     pub(crate) method_metrics: BTreeMap<&'static str, MethodMetrics>,
@@ -136,6 +137,10 @@ impl ServerContext {
         Ok(&self.session.node.router.store()?.replica)
     }
 
+    pub(crate) fn limits(&self) -> RequestLimits {
+        self.session.node.settings.request_limits
+    }
+
     /// Calls `f` with the current state of the store on this server.
     pub(crate) fn with_store<T>(&self, f: impl FnOnce(&Store) -> T) -> Result<T, Status> {
         Ok(self.replica()?.with_log(|log| f(&log.machine.inner.store)))
@@ -146,7 +151,7 @@ impl ServerContext {
     pub(crate) fn header(&self, revision: Revision) -> Option<ResponseHeader> {
         let raft_term = self.replica().map_or(0, |replica| replica.raft().state().term);
         Some(ResponseHeader {
-            cluster_id: self.cluster_id,
+            cluster_id: self.session.node.admission.etcd_cluster_id().unwrap_or(self.name_hash),
             member_id: self.me.0.into(),
             revision,
             raft_term,
@@ -195,8 +200,9 @@ impl ServerContext {
         // `Command::Do` refuses a transaction that changes a key twice, but etcd allows a few of
         // those. They need `Command::DoOverlapping`. Servers of earlier versions cannot decode that
         // command, so it is not used for anything else.
-        if operation.check() == Err(CommandError::ChangedTwice) {
-            operation.check_like_etcd()?;
+        let max_txn_ops = self.limits().max_txn_ops;
+        if operation.check_within(max_txn_ops) == Err(CommandError::ChangedTwice) {
+            operation.check_like_etcd_within(max_txn_ops)?;
             return self.execute(Command::DoOverlapping(operation)).await;
         }
         self.execute(Command::Do(operation)).await

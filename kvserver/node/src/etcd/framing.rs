@@ -20,8 +20,6 @@ use std::io::Read;
 
 /// The flag in the prefix of a compressed message.
 const COMPRESSED: u8 = 1;
-/// The maximum size of a received message, before and after decompression, as in etcd.
-const MAX_MESSAGE_BYTES: usize = 2 << 20;
 
 const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 
@@ -71,10 +69,10 @@ impl<'a> Body<'a> {
         };
 
         let length = u32::from_be_bytes(length) as usize;
-        if length > MAX_MESSAGE_BYTES {
-            let message = format!(
-                "grpc: received message larger than max ({length} vs. {MAX_MESSAGE_BYTES})"
-            );
+        let max_bytes = self.ctx.limits().max_message_bytes();
+        if length > max_bytes {
+            let message =
+                format!("grpc: received message larger than max ({length} vs. {max_bytes})");
             return Err(Status::new(Code::ResourceExhausted, message));
         }
         let missing_bytes = length.saturating_sub(rest.len());
@@ -90,7 +88,7 @@ impl<'a> Body<'a> {
         let message = self.buffer.split_to(length).freeze();
         match flag {
             UNCOMPRESSED => Ok(Some(message)),
-            COMPRESSED if self.is_gzip => decompress(&message).map(Some),
+            COMPRESSED if self.is_gzip => decompress(&message, max_bytes).map(Some),
             COMPRESSED => {
                 Err(malformed_error("compressed flag set with identity or empty encoding"))
             }
@@ -149,20 +147,18 @@ fn malformed_error(cause: impl std::fmt::Display) -> Status {
     Status::new(Code::Internal, format!("grpc: {cause}"))
 }
 
-fn decompress(compressed: &[u8]) -> Result<Bytes, Status> {
+fn decompress(compressed: &[u8], max_bytes: usize) -> Result<Bytes, Status> {
     let mut message = Vec::new();
     // One byte beyond the limit is enough to detect a message that is too large.
-    let result = MultiGzDecoder::new(compressed)
-        .take(MAX_MESSAGE_BYTES as u64 + 1)
-        .read_to_end(&mut message);
+    let result =
+        MultiGzDecoder::new(compressed).take(max_bytes as u64 + 1).read_to_end(&mut message);
     result.map_err(|error| {
         malformed_error(format!("failed to decompress the received message: {error}"))
     })?;
 
-    if message.len() > MAX_MESSAGE_BYTES {
-        let message = format!(
-            "grpc: received message after decompression larger than max {MAX_MESSAGE_BYTES}"
-        );
+    if message.len() > max_bytes {
+        let message =
+            format!("grpc: received message after decompression larger than max {max_bytes}");
         return Err(Status::new(Code::ResourceExhausted, message));
     }
     Ok(message.into())

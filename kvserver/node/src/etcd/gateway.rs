@@ -27,8 +27,6 @@ use std::error::Error;
 use std::pin::pin;
 use tokio::sync::mpsc;
 
-/// The maximum size of a body. It is larger than gRPC's limit, because base64 adds a third.
-const MAX_BODY_BYTES: usize = 3 << 20;
 /// Responses larger than this are encoded on another thread.
 const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -154,7 +152,8 @@ where
     B: hyper::body::Body,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
-    let mut body = pin!(Limited::new(body, MAX_BODY_BYTES));
+    // The limit is higher than gRPC's, because base64 adds a third.
+    let mut body = pin!(Limited::new(body, ctx.limits().max_message_bytes() / 2 * 3));
     let declared_length = hyper::body::Body::size_hint(&*body).lower() as usize;
 
     let mut admitted_length = SMALL_REQUEST_BYTES;

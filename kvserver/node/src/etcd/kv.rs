@@ -12,9 +12,7 @@ use crate::etcd::messages::{
 };
 use crate::etcd::status::Status;
 use kv_cluster::protocol::Consistency;
-use kv_store::{
-    Answer, Command, CommandError, Done, MAX_OPERATIONS, Operation, Requirement, Revision,
-};
+use kv_store::{Answer, Command, CommandError, Done, Operation, Requirement, Revision};
 use std::pin::pin;
 
 /// Whether a transaction asks for stale data: it has operations, and all of them are serializable
@@ -92,7 +90,7 @@ impl ServerContext {
         txn: TxnRequest,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let operation = Operation::Txn(parse_txn(&txn, MAX_OPERATIONS)?);
+        let operation = Operation::Txn(parse_txn(&txn, self.limits().max_txn_ops)?);
         let is_local = operation.only_reads() && is_serializable(&txn);
         // The operation is a copy, and may have to wait.
         drop(txn);
@@ -106,7 +104,7 @@ impl ServerContext {
 
     /// Executes a read-only transaction on this server's copy of the store, which may be stale.
     async fn read_locally(&self, operation: Operation) -> Result<Answer, Status> {
-        operation.check()?;
+        operation.check_within(self.limits().max_txn_ops)?;
         self.authorize(Requirement::Operation(&operation)).await?;
         Ok(self.session.node.router.store()?.scan(operation, None).await??)
     }

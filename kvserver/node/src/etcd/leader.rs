@@ -38,8 +38,10 @@ impl ServerContext {
             if let Some(problem) = syncs.problem() {
                 return Err(Status::new(Code::Unavailable, problem));
             }
-            let is_over =
-                gap.since.elapsed() >= GRACE_TIMEOUTS * election_timeout + syncs.allowance();
+
+            // The server could not look for a leader while it waited for its disk.
+            let since = syncs.recovered_at().map_or(gap.since, |time| time.max(gap.since));
+            let is_over = since.elapsed() >= GRACE_TIMEOUTS * election_timeout + syncs.allowance();
             if is_over && gap.is_first {
                 let text =
                     "this server has not found a leader since it started. Retry, or use another";

@@ -230,7 +230,7 @@ impl ServerContext {
         match self.session.clone().join(context(), server, None, None).await {
             Err(NodeError::UnderWay | NodeError::Invalid(_)) => {
                 // Tools retry after etcd's error, which would not help if the quota is the reason.
-                self.session.node.router.check_new_quota(server)?;
+                self.session.node.router.check_new_server(server)?;
                 return Err(not_in_sync_error());
             }
             result => result?,

@@ -44,7 +44,7 @@ mod upload;
 mod watch;
 
 pub(crate) use snapshot::KEEP_REVISION;
-pub use snapshot::{EtcdSnapshot, is_etcd_snapshot};
+pub use snapshot::{EtcdSnapshot, OversizedKey, is_etcd_snapshot};
 
 use crate::access::session::{MAX_RANGES, Session};
 use crate::access::usage::Usage;
@@ -86,7 +86,7 @@ impl EtcdServer {
     /// Creates the service for server `me` of this cluster.
     pub(crate) fn new(metrics: &Metrics, cluster: &str, me: Server) -> Self {
         EtcdServer(Rc::new(Shared {
-            cluster_id: xxh3_64(cluster.as_bytes()),
+            name_hash: xxh3_64(cluster.as_bytes()),
             me,
             method_metrics: methods::metrics(&metrics.etcd),
             scan_permits: Semaphore::new(MAX_SCANS),

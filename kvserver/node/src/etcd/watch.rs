@@ -20,6 +20,8 @@
 //! - A progress notification names the store's current revision, and goes only to watches that are
 //!   exactly there. So it neither overtakes an event nor takes a watch back. Both would be harmful:
 //!   etcd's client resumes after that revision, and kube-apiserver labels its lists with it.
+//! - A watch that has asked for notifications gets one when it has been idle for the interval, and
+//!   whenever the store announces its revision, which it does well before it compacts that far.
 //!
 //! Choice: only [`Progress`] creates notifications, in the task that sends, and without waiting.
 //! Reason: a revision that is determined earlier can be overtaken by events on its way there.
@@ -40,7 +42,7 @@ use kv_http::metrics::{Counted, EtcdMetrics, RequestKind, RequestOutcome};
 use kv_store::auth::{Access, Caller};
 use kv_store::{CommandError, Event, Keys, Requirement, Revision, Store};
 use prost::Message;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -79,7 +81,7 @@ enum Queued {
     Response(QueuedResponse),
     /// The caller asks for the progress of all its watches.
     ProgressRequest,
-    /// A group is due for its periodic progress notification.
+    /// A group is due for a progress notification.
     Idle(Rc<GroupState>),
 }
 
@@ -123,6 +125,9 @@ enum Position {
 struct GroupState {
     ids: RefCell<BTreeSet<i64>>,
     position: RefCell<Position>,
+    wants_progress: bool,
+    /// Whether a notification was due, and the group has had neither one nor an event since.
+    is_progress_due: Cell<bool>,
 }
 
 impl GroupState {
@@ -140,6 +145,13 @@ impl GroupState {
 
     fn has_ended(&self) -> bool {
         matches!(*self.position.borrow(), Position::Ended)
+    }
+
+    /// Queues the request for a progress notification. Only the first one in the queue counts.
+    async fn ask_for_progress(self: &Rc<Self>, responses: &mpsc::Sender<Queued>) {
+        self.is_progress_due.set(true);
+        // If sending fails, the stream is about to end.
+        let _ = responses.send(Queued::Idle(self.clone())).await;
     }
 
     /// Waits until the watcher may have something to read. The stream can inspect it meanwhile.
@@ -199,7 +211,7 @@ pub(crate) async fn watch(
             groups: BTreeMap::new(),
             tasks: JoinSet::new(),
             next_id: 0,
-            responses: sender,
+            responses: sender.clone(),
             room: Arc::new(Semaphore::new(QUEUE_BYTES)),
         };
         while let Some(request) = requests.next().await? {
@@ -212,7 +224,32 @@ pub(crate) async fn watch(
     tokio::select! {
         ended = read_requests => ended,
         ended = send_responses(ctx, &watches, receiver, responses) => ended,
+        ended = follow_announcements(ctx, &watches, &sender) => ended,
     }
+}
+
+/// Asks for the watches' progress notifications whenever the store announces its revision.
+async fn follow_announcements(
+    ctx: &ServerContext,
+    watches: &RefCell<BTreeMap<i64, Watch>>,
+    responses: &mpsc::Sender<Queued>,
+) -> Result<(), Status> {
+    // Without a store, each request gets its own error.
+    let Ok(replica) = ctx.replica() else { return std::future::pending().await };
+    let mut announcements = replica.with_log(|log| log.machine.inner.epochs.announcements());
+    while announcements.changed().await.is_ok() {
+        let mut groups = Vec::new();
+        for (id, Watch { group, .. }) in watches.borrow().iter() {
+            let is_first_of_group = group.state.ids.borrow().first() == Some(id);
+            if group.state.wants_progress && is_first_of_group {
+                groups.push(group.state.clone());
+            }
+        }
+        for group in groups {
+            group.ask_for_progress(responses).await;
+        }
+    }
+    Err(NodeError::Stopping.into())
 }
 
 /// Sends everything that the caller receives, until it disconnects.
@@ -277,10 +314,10 @@ impl Progress {
         // A group is ahead of the store if it has resumed on a server that lags, for example.
         let is_current = |group: &GroupState| group.continues_at(revision + 1, replica);
 
-        // A periodic notification that cannot be sent is skipped, as in etcd.
+        // A group that is behind asks again once it has read on without finding an event.
         let mut ids = Vec::new();
         for idle_group in self.idle_groups.drain(..) {
-            if is_current(&idle_group) {
+            if is_current(&idle_group) && idle_group.is_progress_due.take() {
                 ids.extend(idle_group.ids());
             }
         }
@@ -539,6 +576,8 @@ impl Stream<'_> {
             position: RefCell::new(Position::At(
                 Watcher::new(keys.clone(), from).for_caller(caller.clone()),
             )),
+            wants_progress: create.progress_notify,
+            is_progress_due: Cell::new(false),
         });
         let group_task = RunningGroup {
             ctx: self.ctx.clone(),
@@ -615,14 +654,20 @@ impl RunningGroup {
                         }
                     };
                     self.state.position.replace(Position::At(watcher));
-                    if self.create.progress_notify && matches!(batch, Batch::Handled) {
-                        idle_until = Instant::now() + interval;
+                    match batch {
+                        Batch::Handled if self.create.progress_notify => {
+                            self.state.is_progress_due.set(false);
+                            idle_until = Instant::now() + interval;
+                        }
+                        Batch::Empty if self.state.is_progress_due.get() => {
+                            self.state.ask_for_progress(&self.responses).await;
+                        }
+                        Batch::Handled | Batch::Empty => {}
                     }
                 }
                 // The block keeps the timer from being created when it is not needed.
                 () = async move { sleep_until(idle_until).await }, if self.create.progress_notify => {
-                    // If sending fails, the stream is about to end.
-                    let _ = self.responses.send(Queued::Idle(self.state.clone())).await;
+                    self.state.ask_for_progress(&self.responses).await;
                     idle_until = Instant::now() + interval;
                 }
             }

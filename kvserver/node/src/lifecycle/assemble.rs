@@ -29,7 +29,7 @@ use crate::peers::disks::Disks;
 use crate::peers::peer_rpc::{PeerRpc, PeerService};
 use crate::peers::profiles::{Profile, Profiles};
 use crate::peers::roster::Roster;
-use crate::replication::{ReplicaRpc, StoreMachine, StoreRpc};
+use crate::replication::{Entry, ReplicaRpc, StoreMachine, StoreRpc};
 use crate::requests::capacity::Capacity;
 use crate::requests::engine::{Backend, Engine};
 use crate::requests::lab_hooks::NodeHooks;
@@ -204,9 +204,9 @@ fn open_admission(
     let profile = Profile {
         start: wal.incarnation(),
         memory_quota: settings.memory_quota,
-        command_kinds: kv_store::Command::KINDS,
+        command_kinds: Entry::KINDS_WITH_LIMITS,
     };
-    let profiles = Profiles::open(&address_book.dir, settings.me, profile, settings.etcd.clone())
+    let profiles = Profiles::open(&address_book.dir, settings, profile)
         .map_err(failed_to("read the data directory"))?;
 
     Ok(Admission::new(Rc::new(disks), Rc::new(address_book), tls, roster, profiles))
@@ -344,6 +344,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     // Keep the store's history within its limits.
     host.spawn(Box::pin(router.clone().free_memory()));
     host.spawn(Box::pin(router.clone().compact_deletions()));
+    host.spawn(Box::pin(router.clone().follow_history_limit(settings.max_history_bytes)));
     if settings.max_history_age.is_some() || settings.max_history_revisions.is_some() {
         host.spawn(Box::pin(router.clone().enforce_retention(settings.clone())));
     }

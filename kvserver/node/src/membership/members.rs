@@ -198,7 +198,7 @@ impl Members {
             }
             self.introduce_new_server(server, address).await?;
         } else if !members.is_voter(server) && !stays_learner && !self.has_change_in_progress() {
-            self.router.check_new_quota(server)?;
+            self.router.check_new_server(server)?;
         }
 
         // Add the server as a learner if it was announced as one, and otherwise as a voter.
@@ -309,7 +309,7 @@ impl Members {
                  {DIFFERENT_SERVICE_HINT}"
             )));
         }
-        self.router.check_new_quota(server)?;
+        self.router.check_new_server(server)?;
 
         address_book.adopt_address(server, address);
         merge_gossip(&self.peers.admission, peer_gossip).await;
@@ -471,7 +471,7 @@ impl Members {
 
         let result = match self.wait_for_catch_up(server, term).await {
             // The request is then repeated, and refused with the reason.
-            Ok(()) if self.router.check_new_quota(server).is_err() => Err(ChangeError::Busy),
+            Ok(()) if self.router.check_new_server(server).is_err() => Err(ChangeError::Busy),
             Ok(()) => self.raft.change(target.clone()).await,
             Err(error) => Err(error),
         };

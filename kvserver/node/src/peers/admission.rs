@@ -19,7 +19,7 @@ use crate::peers::disk_history::{
     DiskHistory, DiskIdentity, KnownServer, PeerRefusal, ProbeResult, RefusalAction,
 };
 use crate::peers::disks::Disks;
-use crate::peers::profiles::{EtcdAddresses, Profile, ProfileTable, Profiles};
+use crate::peers::profiles::{EtcdAddresses, OwnReport, Profile, ProfileTable, Profiles};
 use crate::peers::revocable::RevocableStream;
 use crate::peers::roster::Roster;
 use crate::storage::background_file::BackgroundFile;
@@ -155,22 +155,49 @@ impl Admission {
         }
         self.disks.accept(server, identity.into(), address);
         self.address_book.create_member_files();
+        self.record_profiles(server, identity, extension);
 
-        // The members' profiles and etcd addresses follow the history. Earlier versions send none.
+        self.wait_for_files().await;
+        self.disks.check_saved()
+    }
+
+    /// Records what follows the history in a server's handshake. Each version has appended a part.
+    fn record_profiles(&self, server: Server, identity: &ServerIdentity, extension: &[u8]) {
         let profiles = match decode::<(DiskHistory, _)>(extension) {
             Ok((_, profiles)) => profiles,
             Err(_) => {
-                [(server, Profile::of_earlier_version(identity.start, history.is_some()))].into()
+                let has_history = decode::<DiskHistory>(extension).is_ok();
+                [(server, Profile::of_earlier_version(identity.start, has_history))].into()
             }
         };
         let addresses = match decode::<(DiskHistory, ProfileTable, _)>(extension) {
             Ok((_, _, addresses)) => addresses,
             Err(_) => EtcdAddresses::new(),
         };
+        let report = match decode::<(DiskHistory, ProfileTable, EtcdAddresses, _)>(extension) {
+            Ok((_, _, _, report)) => report,
+            Err(_) => None::<OwnReport>,
+        };
         self.profiles.merge(server, profiles, addresses);
+        self.profiles.set_report(server, report);
 
-        self.wait_for_files().await;
-        self.disks.check_saved()
+        // Any other server may belong to another cluster with the same name.
+        let is_own_cluster = match self.address_book.stage() {
+            Stage::New => false,
+            Stage::Joining => true,
+            _ => self.address_book.is_joining.get() || self.members().contains(&server),
+        };
+        if is_own_cluster && let Some(id) = report.and_then(|report| report.etcd_cluster_id) {
+            self.profiles.adopt_cluster_id(id);
+        }
+    }
+
+    /// Returns the random ID for etcd clients, if the cluster has one and all members report it.
+    pub(crate) fn etcd_cluster_id(&self) -> Option<u64> {
+        let id = self.profiles.own_report()?.etcd_cluster_id?;
+        let has_older_member = self.profiles.knows_earlier_version()
+            && self.members().into_iter().any(|member| self.profiles.predates_limits(member));
+        if has_older_member { None } else { Some(id) }
     }
 
     /// Returns the files with what this server knows about the others.
@@ -199,6 +226,7 @@ impl Admission {
             history,
             self.profiles.of_members(&members),
             self.profiles.etcd_addresses(&members),
+            self.profiles.own_report(),
         ))
     }
 

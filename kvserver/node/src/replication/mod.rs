@@ -9,6 +9,7 @@
 //! renewed.
 
 mod entry;
+mod epochs;
 mod error;
 mod executed_requests;
 mod leases;

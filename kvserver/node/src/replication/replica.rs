@@ -481,6 +481,7 @@ fn to_not_accepted(error: ProposeError) -> NotAccepted {
 impl<M: Machine> ReplicaRpc for Replica<M> {
     async fn propose(self, _: Context, entry: Vec<u8>) -> Result<(Index, Term), NotAccepted> {
         self.trace_received_from_follower(std::slice::from_ref(&entry));
+        self.pacer.pace_writes(entry.len()).await;
         self.append(vec![entry]).await.pop().unwrap_or(Err(NotAccepted::Unknown))
     }
 
@@ -491,6 +492,7 @@ impl<M: Machine> ReplicaRpc for Replica<M> {
     ) -> Vec<Result<(Index, Term), NotAccepted>> {
         let entries: Vec<Vec<u8>> = entries.into_iter().map(ByteBuf::into_vec).collect();
         self.trace_received_from_follower(&entries);
+        self.pacer.pace_writes(entries.iter().map(Vec::len).sum()).await;
         let results = self.append(entries).await;
         // The follower answers its clients when it executes the entries. It needs the results only
         // for retries.

@@ -8,8 +8,8 @@
 //! Invariant: these operations have the same effects as in earlier versions, so existing logs and
 //! clients remain valid.
 
+use crate::replication::StoreMachine;
 use crate::replication::store_machine::{LastWrite, Sessions};
-use crate::replication::{NO_RESULTS, StoreMachine};
 use kv_store::auth::{Access, Caller};
 use kv_store::{Bytes, Command, Delete, Keys, Operation, Put, Requirement};
 use raftlab_types::{KvCall, KvOutcome, Op};
@@ -142,7 +142,7 @@ impl StoreMachine {
             Operation::Put(Put { key, value: Some(value), lease: Some(0), previous: false })
         };
         // The store rejects this only if the key is empty.
-        let result = self.execute_command(&Command::Do(operation), NO_RESULTS);
+        let result = self.execute_command(&Command::Do(operation));
         if result.is_ok() { outcome } else { KvOutcome::Failed {} }
     }
 }

@@ -5,8 +5,8 @@
 //! size.
 //!
 //! The stream starts with `MAGIC`. Each `Content` follows as its length (8 bytes, little-endian)
-//! and its postcard encoding: first the head, then metadata and users if there are any, then the
-//! keys.
+//! and its postcard encoding: first the head, then the history's limit, metadata and users if
+//! there are any, then the keys.
 //!
 //! All versions of a key are in one `Content`. A key with too many versions to collect at once has
 //! a *long history*: its `Content` is produced as several [`Part`]s, which are written back to
@@ -83,6 +83,9 @@ enum Content {
     Metadata(BTreeMap<String, Bytes>),
     /// Users and roles, and the sessions of each user. Omitted if there have never been any.
     Auth(Auth, BTreeMap<String, Sessions>),
+    /// Omitted if it is the default. Earlier versions must not read a snapshot with another limit,
+    /// because they would compact different revisions.
+    HistoryLimit(u64),
 }
 
 /// The encoded variant [`Content::Keys`]. All versions of a key are in one part, which can be as
@@ -92,6 +95,7 @@ const KEYS_TAG: u8 = 1;
 /// A snapshot that is being written. While it exists, the store retains the versions that it needs.
 pub struct SnapshotParts {
     first_part: Option<Part>,
+    history_limit: Option<u64>,
     user_sessions: BTreeMap<String, Sessions>,
     snapshot: Snapshot,
     long_history: Option<LongHistory>,
@@ -105,6 +109,8 @@ impl SnapshotParts {
         let head = Content::Head(log.executed.clone(), sessions.clone(), snapshot.head.clone());
         SnapshotParts {
             first_part: Some(head.into()),
+            history_limit: Some(store.history_limit())
+                .filter(|bytes| *bytes != DEFAULT_HISTORY_BYTES),
             user_sessions: user_sessions.clone(),
             snapshot,
             long_history: None,
@@ -128,6 +134,9 @@ impl SnapshotParts {
     pub fn next(&mut self, machine: &StoreMachine) -> io::Result<Option<Part>> {
         if let Some(first) = self.first_part.take() {
             return Ok(Some(first));
+        }
+        if let Some(bytes) = self.history_limit.take() {
+            return Ok(Some(Content::HistoryLimit(bytes).into()));
         }
         if !self.snapshot.metadata.is_empty() {
             let metadata = std::mem::take(&mut self.snapshot.metadata);
@@ -349,6 +358,7 @@ pub(crate) fn load_within(mut reader: impl Read, max_bytes: u64) -> io::Result<L
     let Content::Head(executed, sessions, head) = first_content else { return Err(format_error()) };
     let mut builder = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     let mut user_sessions = BTreeMap::new();
+    let mut history_limit = DEFAULT_HISTORY_BYTES;
     while let Some(mut part) = PartReader::open(&mut reader)? {
         if part.buffer[0] == KEYS_TAG {
             part.decode_keys(&mut builder, max_bytes)?;
@@ -361,6 +371,7 @@ pub(crate) fn load_within(mut reader: impl Read, max_bytes: u64) -> io::Result<L
                 builder.set_auth(auth);
                 user_sessions = sessions;
             }
+            Content::HistoryLimit(bytes) => history_limit = bytes,
             Content::Head(..) => {}
         }
     }
@@ -368,12 +379,9 @@ pub(crate) fn load_within(mut reader: impl Read, max_bytes: u64) -> io::Result<L
         return Err(io::Error::other("invalid snapshot: its revisions are inconsistent"));
     }
 
-    let machine = StoreMachine {
-        store: builder.finish(),
-        sessions,
-        user_sessions,
-        ..StoreMachine::default()
-    };
+    let mut store = builder.finish();
+    store.set_history_limit(history_limit);
+    let machine = StoreMachine { store, sessions, user_sessions, ..StoreMachine::default() };
     Ok(Log { machine, executed, applied: (0, 0) })
 }
 

@@ -3,10 +3,14 @@
 //! Besides the store's own commands, the machine executes the *unversioned protocol*: the get, put,
 //! append, delete and compare-and-swap of the labs, which know no revisions.
 
+use crate::replication::epochs::Epochs;
 use crate::replication::pacer::FIRST_STEP;
 use crate::replication::rechecks::Rechecks;
 use kv_store::auth::Caller;
-use kv_store::{Answer, Command, CommandError, LeaseId, Requirement, Revision, Store, Waiters};
+use kv_store::{
+    Answer, Command, CommandError, Done, LeaseId, MAX_OPERATIONS, Requirement, Revision, Store,
+    Waiters,
+};
 use labrpc::decode;
 use raft::core::Term;
 use raftlab_types::{KvCall, KvOutcome, Op};
@@ -40,12 +44,24 @@ pub enum Entry {
     Numbered(Op, KvCall),
     /// A request of this caller. Any other request is anonymous.
     As(Caller, Box<Entry>),
+    /// A transaction with more than [`MAX_OPERATIONS`]. The server that accepted it has applied its
+    /// own limit, so the others apply none.
+    Large(Box<Entry>),
+    /// Sets the size limit of the history, in bytes.
+    HistoryLimit(u64),
 }
 
 impl Entry {
-    /// Returns the entry without its caller.
+    /// The number of command kinds that a server reports if it can also decode [`Entry::Large`] and
+    /// [`Entry::HistoryLimit`], and knows the random ID of a new cluster.
+    pub(crate) const KINDS_WITH_LIMITS: u32 = Command::KINDS + 1;
+
+    /// Returns the entry without its caller and its limit.
     pub fn request(&self) -> &Entry {
-        if let Entry::As(_, request) = self { request } else { self }
+        match self {
+            Entry::As(_, request) | Entry::Large(request) => request.request(),
+            _ => self,
+        }
     }
 
     /// Returns the lease that the entry grants.
@@ -67,8 +83,8 @@ impl Entry {
             }
             // It must be possible to lock a user out at any time.
             Entry::Command(Command::Compact(_) | Command::Revoke(_) | Command::Auth(_)) => true,
-            Entry::Expiry { .. } => true,
-            Entry::As(_, request) => request.frees_space(),
+            Entry::Expiry { .. } | Entry::HistoryLimit(_) => true,
+            Entry::As(_, request) | Entry::Large(request) => request.frees_space(),
             Entry::Command(
                 Command::Grant { .. } | Command::GrantNegative { .. } | Command::SetMetadata { .. },
             ) => false,
@@ -87,6 +103,21 @@ impl Entry {
     /// that all members can decode.
     pub fn decode(command: &[u8]) -> Entry {
         decode(command).expect("all members can decode the proposed entries")
+    }
+}
+
+/// The limits with which an entry is executed.
+#[derive(Clone, Copy)]
+struct Limits {
+    /// The same on all servers, because it decides whether a transaction is applied.
+    operations: usize,
+    /// This one affects only the response.
+    result_bytes: usize,
+}
+
+impl Limits {
+    fn for_results(result_bytes: usize) -> Limits {
+        Limits { operations: MAX_OPERATIONS, result_bytes }
     }
 }
 
@@ -122,6 +153,7 @@ pub struct StoreMachine {
     pub(crate) user_sessions: BTreeMap<String, Sessions>,
     /// The watchers that have received all events and are waiting for the next one.
     pub(crate) watchers: Waiters<oneshot::Sender<Revision>>,
+    pub(crate) epochs: Epochs,
     /// The watchers to wake when their permissions may have changed.
     pub(crate) rechecks: Rechecks,
     /// The leases that were granted or revoked since their timers were last updated.
@@ -142,6 +174,8 @@ impl StoreMachine {
         }
         let replaced = std::mem::replace(self, restored);
         self.replaced_store = Some(Box::new(replaced.store));
+        self.epochs = replaced.epochs;
+        self.epochs.begin(&self.store);
     }
 
     /// Executes an entry that was proposed in `term`.
@@ -156,7 +190,7 @@ impl StoreMachine {
         entry: Entry,
         max_result_bytes: usize,
     ) -> EntryResult {
-        self.execute_as(&Caller::Anonymous, term, entry, max_result_bytes)
+        self.execute_as(&Caller::Anonymous, term, entry, Limits::for_results(max_result_bytes))
     }
 
     /// Executes an entry with a caller's permissions. They are checked here, in the order of the
@@ -166,22 +200,31 @@ impl StoreMachine {
         caller: &Caller,
         term: Term,
         entry: Entry,
-        max_result_bytes: usize,
+        limits: Limits,
     ) -> EntryResult {
         match entry {
-            Entry::As(caller, request) => {
-                self.execute_as(&caller, term, *request, max_result_bytes)
+            Entry::As(caller, request) => self.execute_as(&caller, term, *request, limits),
+            Entry::Large(request) => {
+                self.execute_as(caller, term, *request, Limits { operations: usize::MAX, ..limits })
+            }
+            Entry::HistoryLimit(bytes) => {
+                self.store.set_history_limit(bytes);
+                self.epochs.begin(&self.store);
+                EntryResult::Store(Ok(Answer {
+                    revision: self.store.revision(),
+                    done: Done::Settled,
+                }))
             }
             Entry::Command(command) => {
                 let authorization = self.store.authorize(caller, Requirement::Command(&command));
                 EntryResult::Store(
                     authorization
                         .map_err(CommandError::from)
-                        .and_then(|()| self.execute_command(&command, max_result_bytes)),
+                        .and_then(|()| self.execute_with_limits(&command, limits)),
                 )
             }
             Entry::Expiry { lease, term: timer_term } if timer_term == term => {
-                EntryResult::Store(self.execute_command(&Command::Revoke(lease), NO_RESULTS))
+                EntryResult::Store(self.execute_command(&Command::Revoke(lease)))
             }
             Entry::Expiry { .. } => EntryResult::Store(Err(CommandError::NoLease)),
             Entry::Call(call) => EntryResult::Call(self.execute_call(caller, &call)),
@@ -191,18 +234,29 @@ impl StoreMachine {
         }
     }
 
+    /// Executes an authorized command whose results no client is waiting for.
+    pub(crate) fn execute_command(&mut self, command: &Command) -> Result<Answer, CommandError> {
+        self.execute_with_limits(command, Limits::for_results(NO_RESULTS))
+    }
+
     /// Executes an authorized command, and notifies the leases' timers and the watchers.
-    pub(crate) fn execute_command(
+    fn execute_with_limits(
         &mut self,
         command: &Command,
-        max_result_bytes: usize,
+        limits: Limits,
     ) -> Result<Answer, CommandError> {
         let before = self.store.revision();
         let affected_users = match command {
             Command::Auth(change) => self.rechecks.affected_by(change, self.store.auth()),
             _ => Vec::new(),
         };
-        let answer = self.store.execute_within(command, max_result_bytes)?;
+        let answer =
+            self.store.execute_with_limits(command, limits.operations, limits.result_bytes)?;
+
+        self.epochs.advance(&self.store);
+        if let Command::Compact(oldest) = command {
+            self.epochs.announce_before(*oldest, &self.store);
+        }
 
         if let Command::Grant { lease, .. }
         | Command::GrantNegative { lease, .. }

@@ -130,6 +130,12 @@ impl Watcher {
     where
         M: Machine + AsMut<StoreMachine>,
     {
+        if self.notification.is_none() {
+            let lag =
+                replica.with_log(|log| log.machine.as_mut().epochs.lag_of(self.next_revision));
+            replica.pacer.report_lag(lag);
+        }
+
         let mut paused = None;
         let mut permit = None;
         loop {

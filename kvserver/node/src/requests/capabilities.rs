@@ -6,19 +6,35 @@
 //! Invariant: a command introduced in this version is appended to the log only when no member runs
 //! an earlier version, which would halt on that entry.
 
+use crate::replication::Entry;
 use crate::requests::router::Router;
 use crate::storage::cluster_files::format_servers;
 use futures::future::join_all;
-use kv_cluster::protocol::NodeError;
-use kv_store::Command;
+use kv_cluster::protocol::{MAX_REQUEST_BYTES, NodeError};
+use kv_store::{Command, MAX_OPERATIONS, Operation};
+use postcard::experimental::serialized_size;
 use raft::core::Server;
 
 impl Router {
-    /// Rejects a command if any member might not support it. A member that is down counts with the
-    /// version that it last ran.
-    pub(crate) async fn check_supported(&self, command: &Command) -> Result<(), NodeError> {
+    /// Returns how many kinds all members must know before a command is accepted. One that only a
+    /// raised limit allows needs the version that introduced such limits.
+    pub(super) fn required_kinds(&self, command: &Command) -> u32 {
+        let limits = self.engine.capacity.request_limits;
+        let has_more_operations = limits.max_txn_ops > MAX_OPERATIONS
+            && command.operation().is_some_and(Operation::is_large);
+        let has_more_bytes = limits.max_bytes > MAX_REQUEST_BYTES
+            && serialized_size(command).is_ok_and(|bytes| bytes >= MAX_REQUEST_BYTES);
+        if has_more_operations || has_more_bytes {
+            Entry::KINDS_WITH_LIMITS
+        } else {
+            command.needs()
+        }
+    }
+
+    /// Fails if any member might not know this many kinds of commands. A member that is down counts
+    /// with the version that it last ran.
+    pub(super) async fn check_supported(&self, kinds: u32) -> Result<(), NodeError> {
         // Nothing needs checking if the store's contents prove that all members know this kind.
-        let kinds = command.needs();
         if kinds <= self.store()?.with_store(kv_store::Store::proven_kinds) {
             return Ok(());
         }

@@ -11,7 +11,7 @@
 //! not shrink reliably when keys are deleted.
 
 use crate::replication::Entry;
-use crate::settings::Settings;
+use crate::settings::{RequestLimits, Settings};
 use bytesize::ByteSize;
 use kv_http::metrics::Metrics;
 use kv_store::Command;
@@ -45,6 +45,8 @@ pub(crate) struct Capacity {
     quota: u64,
     /// The memory that the process can use; `u64::MAX` if it has no limit.
     memory_limit: u64,
+    pub(crate) request_limits: RequestLimits,
+    max_history_bytes: u64,
     /// The limit for the uncommitted entries.
     pub(crate) queue_bytes: u64,
     /// The size of the requests that are still arriving, or wait until they can be proposed.
@@ -77,6 +79,8 @@ impl Capacity {
             metrics,
             quota,
             memory_limit: settings.memory_limit.unwrap_or(u64::MAX),
+            request_limits: settings.request_limits,
+            max_history_bytes: settings.max_history_bytes,
             waiting_bytes: Rc::default(),
             // A proposed write exists in several copies.
             queue_bytes: (quota / 8).clamp(4 << 20, 128 << 20),
@@ -148,7 +152,9 @@ impl Capacity {
 
     /// Returns the limit for the writes that this server has proposed.
     pub(crate) fn max_proposed_bytes(&self) -> usize {
-        (self.queue_bytes as usize / 2).max(4 << 20)
+        // Those of three servers may be applied at once, and must not push each other out of the
+        // history before a watch could read them.
+        (self.queue_bytes / 2).max(4 << 20).min(self.max_history_bytes / 4) as usize
     }
 
     /// Returns the limit for `waiting_bytes`. These requests have fewer copies than proposed ones.

@@ -1,13 +1,13 @@
 //! The size limit for messages in the protocol of servers and `kv`.
 
 use bytesize::ByteSize;
-use kv_cluster::protocol::{MAX_REQUEST_BYTES, NodeError};
+use kv_cluster::protocol::{HIGHEST_REQUEST_LIMIT, NodeError};
 use kv_store::Answer;
 use postcard::experimental::serialized_size;
 use serde::Serialize;
 
-/// The maximum size of a message on the port for servers and `kv`. Commands and snapshot chunks are
-/// far smaller.
+/// The maximum size of a message on the port for servers and `kv`. It has room for the largest
+/// command and a batch of others.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// Whether the current request's protocol has that limit. HTTP and etcd's API have none, and do not
@@ -18,7 +18,7 @@ fn is_limited() -> bool {
 
 /// Whether this many pairs could be more than the client's protocol can carry.
 pub(super) fn may_exceed_message(pairs: u64) -> bool {
-    pairs > (MAX_MESSAGE_BYTES / MAX_REQUEST_BYTES) as u64 && is_limited()
+    pairs > (MAX_MESSAGE_BYTES / HIGHEST_REQUEST_LIMIT) as u64 && is_limited()
 }
 
 /// Whether the client's protocol can carry this response.

@@ -5,6 +5,7 @@ pub(crate) mod backups;
 mod capabilities;
 pub(crate) mod capacity;
 pub(crate) mod engine;
+mod history_limit;
 pub(crate) mod lab_hooks;
 pub(crate) mod message_size;
 pub(crate) mod metadata;

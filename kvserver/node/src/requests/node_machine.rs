@@ -188,7 +188,7 @@ impl NodeMachine {
         // Note what the metrics and the trace need, because executing the entry consumes it.
         let kind = match decoded.request() {
             Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
-            Entry::Command(_) | Entry::Expiry { .. } | Entry::As(..) => Kind::Store,
+            _ => Kind::Store,
         };
         let session_call = match decoded.request() {
             Entry::Numbered(op, call) if self.recorder.is_enabled() => {

@@ -45,8 +45,9 @@ impl Router {
         caller: &Caller,
         command: Command,
     ) -> StoreResult<Answer> {
-        if command.needs() > Command::KINDS_IN_FIRST_VERSION {
-            Box::pin(self.check_supported(&command)).await?;
+        let kinds = self.required_kinds(&command);
+        if kinds > Command::KINDS_IN_FIRST_VERSION {
+            Box::pin(self.check_supported(kinds)).await?;
         }
         let store = self.store()?;
         let is_compaction = matches!(command, Command::Compact(_));
@@ -87,7 +88,8 @@ impl Router {
         Ok(self.caught_up_store().await?.with_store(Store::revision) + 1)
     }
 
-    /// Returns the next events for these keys, or none once the timeout has passed.
+    /// Returns the next events for these keys, or none once the timeout has passed or the client
+    /// should learn how far it has got.
     pub(crate) async fn events_as(
         &self,
         caller: Caller,
@@ -104,13 +106,17 @@ impl Router {
         let metrics = &self.engine.meter.metrics.etcd;
         let _watching = Counted::new(&metrics.watchers, 1);
         let deadline = Instant::now() + Duration::from_millis(timeout_ms).min(MAX_WATCH_TIME);
+        let mut announcements =
+            store.replica.with_log(|log| log.machine.inner.epochs.announcements());
 
         // Read until there are events. The deadline does not interrupt a batch, or a huge revision
         // might never be delivered.
         let mut events = watcher.read(&store.replica).await;
         while events.as_ref().is_ok_and(Vec::is_empty) && Instant::now() < deadline {
-            if timeout_at(deadline, watcher.changed()).await.is_err() {
-                break;
+            tokio::select! {
+                biased;
+                () = watcher.changed() => {}
+                _ = timeout_at(deadline, announcements.changed()) => break,
             }
             events = watcher.read(&store.replica).await;
         }

@@ -40,9 +40,15 @@ impl Router {
         voters.filter_map(|server| self.quota_of(server))
     }
 
+    /// Refuses a new server that could not follow the cluster, or would stop its writes.
+    pub(crate) fn check_new_server(&self, server: Server) -> Result<(), NodeError> {
+        self.check_new_version(server)?;
+        self.check_new_quota(server)
+    }
+
     /// Refuses a new server whose quota would stop the cluster's writes. One that does not lower
     /// the cluster's limit is accepted, so that a full cluster can still replace its servers.
-    pub(crate) fn check_new_quota(&self, server: Server) -> Result<(), NodeError> {
+    fn check_new_quota(&self, server: Server) -> Result<(), NodeError> {
         let Some(MemberQuota { bytes: quota, .. }) = self.quota_of(server) else { return Ok(()) };
         let bytes = self.engine.data_bytes();
         let lowers_limit = self.voter_quotas().all(|voter| quota < voter.bytes);

@@ -3,12 +3,13 @@
 //! The store has no clock, so every server notes which revision was current when. After a restart,
 //! it counts all revisions as new, which keeps them longer but never shorter.
 
+use crate::replication::StoreMachine;
 use crate::replication::pacer::FIRST_STEP;
 use crate::requests::router::Router;
 use crate::requests::store_server::StoreServer;
 use crate::settings::Settings;
 use kv_store::auth::Caller;
-use kv_store::{Command, Revision};
+use kv_store::{Command, Revision, Store};
 use labrpc::system::run_blocking;
 use raft::core::Role;
 use std::collections::VecDeque;
@@ -22,6 +23,33 @@ const SAMPLES_PER_AGE: u32 = 10;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How many changes are freed before other tasks can run; about a millisecond of work.
 const CHANGES_PER_STEP: usize = 1_000;
+/// Watches are told of their progress once it is this fraction of a limit behind.
+const ANNOUNCEMENTS_PER_LIMIT: u32 = 4;
+
+/// The limits for the age and the number of revisions.
+struct Retention {
+    max_age: Option<Duration>,
+    max_revisions: Option<u64>,
+    timeline: Timeline,
+}
+
+impl Retention {
+    /// Takes the configured limits, divided by `divisor`.
+    fn new(settings: &Settings, divisor: u32) -> Retention {
+        Retention {
+            max_age: settings.max_history_age.map(|age| age / divisor),
+            max_revisions: settings.max_history_revisions.map(|count| count / u64::from(divisor)),
+            timeline: Timeline::default(),
+        }
+    }
+
+    /// Returns the oldest revision that the stricter of the two limits keeps.
+    fn cutoff(&mut self, now: Duration, store: &Store) -> Option<Revision> {
+        let by_age = self.max_age.and_then(|age| self.timeline.advance(now, store.revision(), age));
+        let by_count = self.max_revisions.map(|count| store.oldest_of_latest(count));
+        by_age.max(by_count)
+    }
+}
 
 /// The revisions that were current at earlier times.
 #[derive(Default)]
@@ -111,9 +139,9 @@ impl Router {
             tokio::time::sleep(INTERVAL).await;
             let Ok(server) = self.store() else { continue };
             let is_needed = engine.capacity.is_reached(engine.total_bytes())
-                && server.with_store(kv_store::Store::can_compact_deletions);
+                && server.with_store(Store::can_compact_deletions);
             if is_needed && engine.raft().state().role == Role::Leader {
-                let revision = server.with_store(kv_store::Store::compacted) + 1;
+                let revision = server.with_store(Store::compacted) + 1;
                 // If this fails, the next round tries again.
                 let _ = server.command(&Caller::Server, Command::Compact(revision)).await;
             }
@@ -123,22 +151,23 @@ impl Router {
     /// Compacts the revisions that exceed one of the configured limits, while this server is the
     /// leader.
     pub(crate) async fn enforce_retention(self: Rc<Self>, settings: Rc<Settings>) {
-        let mut timeline = Timeline::default();
+        let mut retention = Retention::new(&settings, 1);
+        let mut early_warning = Retention::new(&settings, ANNOUNCEMENTS_PER_LIMIT);
         loop {
             tokio::time::sleep(INTERVAL).await;
             let Ok(server) = self.store() else { continue };
+            let now = self.host.now();
 
-            // Apply the stricter of the two limits, unless it compacts nothing new.
-            let cutoff = server.with_store(|store| {
-                let age_cutoff = settings
-                    .max_history_age
-                    .and_then(|age| timeline.advance(self.host.now(), store.revision(), age));
-                let count_cutoff =
-                    settings.max_history_revisions.map(|count| store.oldest_of_latest(count));
-                age_cutoff.max(count_cutoff).filter(|revision| *revision > store.compacted())
+            // Every server tells its own watches, well before the leader compacts.
+            server.replica.with_machine(|machine| {
+                let StoreMachine { store, epochs, .. } = &machine.inner;
+                if let Some(oldest) = early_warning.cutoff(now, store) {
+                    epochs.announce_before(oldest, store);
+                }
             });
 
-            if let Some(revision) = cutoff
+            if let Some(revision) = server.with_store(|store| retention.cutoff(now, store))
+                && revision > server.with_store(Store::compacted)
                 && server.replica.raft().state().role == Role::Leader
             {
                 // If this fails, the next round tries again.

@@ -18,10 +18,13 @@ use crate::requests::capacity::Capacity;
 use crate::requests::message_size::may_exceed_message;
 use crate::requests::node_machine::NodeMachine;
 use crate::requests::result_memory::{ResultMemory, SmallResults};
+use crate::settings::RequestLimits;
 use futures::future::{Either, select};
-use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
+use kv_cluster::protocol::{self, StoreResult};
 use kv_store::auth::{Access, Caller};
-use kv_store::{Answer, Command, CommandError, Done, Keys, Operation, Pair, Requirement};
+use kv_store::{
+    Answer, Command, CommandError, Done, Keys, MAX_OPERATIONS, Operation, Pair, Requirement,
+};
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
 use kvclient::remote::{Remote, until};
 use labrpc::schema::Event;
@@ -221,7 +224,13 @@ impl StoreServer {
         RequestSlot::reserve(&self.pending_count, 1, MAX_PENDING_REQUESTS)
     }
 
-    /// Waits for the memory to propose an entry. Returns `None` if the queue is full or too slow.
+    /// Waits until an entry may be proposed. Returns `None` if the queue is full or too slow.
+    async fn admit(&self, entry: &[u8]) -> Option<SemaphorePermit<'_>> {
+        let memory = self.reserve_bytes(entry).await?;
+        self.replica.pacer.pace_writes(entry.len()).await;
+        Some(memory)
+    }
+
     async fn reserve_bytes(&self, entry: &[u8]) -> Option<SemaphorePermit<'_>> {
         let bytes = self.capacity.max_proposed_bytes().min(entry.len()) as u32;
         // This fails while others are waiting, so it overtakes nobody.
@@ -252,7 +261,7 @@ impl StoreServer {
     pub(crate) fn trace_requests(&self) {
         let op = |id: &RequestId, command: &[u8]| match decode::<Entry>(command).ok()?.request() {
             Entry::Numbered(op, _) => Some(*op),
-            Entry::Expiry { .. } => None,
+            Entry::Expiry { .. } | Entry::HistoryLimit(_) => None,
             _ => Some(id.op()),
         };
         let outcome = |result: &EntryResult| match result {
@@ -448,9 +457,13 @@ impl StoreServer {
 
     /// Executes a command.
     pub(crate) async fn command(&self, caller: &Caller, command: Command) -> StoreResult<Answer> {
-        if let Command::Do(operation) = &command
-            && let Err(error) = operation.check()
-        {
+        let RequestLimits { max_bytes, max_txn_ops } = self.capacity.request_limits;
+        let validity = match &command {
+            Command::Do(operation) => operation.check_within(max_txn_ops),
+            Command::DoOverlapping(operation) => operation.check_like_etcd_within(max_txn_ops),
+            _ => Ok(()),
+        };
+        if let Err(error) = validity {
             return Ok(Err(error));
         }
 
@@ -473,15 +486,19 @@ impl StoreServer {
             _ => ResultMemory::default(),
         };
 
-        let entry = self.encode_request(caller, Entry::Command(command));
-        if entry.len() > MAX_REQUEST_BYTES {
+        let is_large = max_txn_ops > MAX_OPERATIONS && operation.is_some_and(Operation::is_large);
+        let entry = Entry::Command(command);
+        let entry = if is_large { Entry::Large(Box::new(entry)) } else { entry };
+        let entry = self.encode_request(caller, entry);
+        if entry.len() > max_bytes {
             return Err(protocol::NodeError::TooLarge(format!(
-                "the request is {} bytes, but the limit is {MAX_REQUEST_BYTES}; split it",
+                "the request is too large: it has {} bytes, but the limit is {max_bytes}. Split it, \
+                 or raise the servers' limits.max-request-bytes",
                 entry.len()
             )));
         }
 
-        let _bytes = self.reserve_bytes(&entry).await.ok_or(protocol::NodeError::Busy)?;
+        let _bytes = self.admit(&entry).await.ok_or(protocol::NodeError::Busy)?;
         let now = self.host.now();
         let executor = memory.executor.take();
         match self
@@ -566,7 +583,7 @@ impl StoreServer {
         timeout: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
         let entry = self.encode_request(caller, entry);
-        let _bytes = self.reserve_bytes(&entry).await?;
+        let _bytes = self.admit(&entry).await?;
         let now = self.host.now();
         let result =
             self.replica.execute_with(&entry, None, now + LEADER_TIMEOUT, now + timeout).await;

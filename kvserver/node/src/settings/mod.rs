@@ -1,8 +1,10 @@
 //! The settings of a server.
 
 mod lesson;
+mod limits;
 mod service;
 
+pub use limits::RequestLimits;
 pub(crate) use service::DIFFERENT_SERVICE_HINT;
 pub use service::Service;
 
@@ -68,6 +70,10 @@ pub struct Settings {
     pub memory_quota: Option<u64>,
     /// The memory that the whole process can use, in bytes. It has no effect without a quota.
     pub memory_limit: Option<u64>,
+    /// The limits for the requests that this server accepts.
+    pub request_limits: RequestLimits,
+    /// The size limit of the history. It takes effect once the other members agree.
+    pub max_history_bytes: u64,
     /// Revisions that were replaced longer ago than this are compacted.
     pub max_history_age: Option<Duration>,
     /// All but this many revisions are compacted.
@@ -124,6 +130,8 @@ impl Settings {
             trailing_entries: 10_240,
             memory_quota: None,
             memory_limit: None,
+            request_limits: RequestLimits::default(),
+            max_history_bytes: kv_store::DEFAULT_HISTORY_BYTES,
             max_history_age: None,
             max_history_revisions: None,
             revision_increment: None,

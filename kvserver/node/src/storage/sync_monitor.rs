@@ -13,6 +13,8 @@ use tokio::time::{Instant, sleep};
 /// A disk has stalled once a sync has been waiting for this long.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// Below this, a sync is too quick for its duration to matter.
+const SLOW_SYNC: Duration = Duration::from_millis(250);
 /// Nothing reads this file.
 const PROBE_FILE: &str = "probe";
 /// Two for the votes, one for the new leader's first entry, and one that was already in progress.
@@ -24,6 +26,7 @@ pub(crate) struct SyncMonitor {
     log_since: Cell<Option<Instant>>,
     probe_since: Cell<Option<Instant>>,
     last_duration: Cell<Duration>,
+    recovered_at: Cell<Option<Instant>>,
     /// Whether the log has been synced since a probe was last due.
     is_log_active: Cell<bool>,
 }
@@ -36,8 +39,21 @@ impl SyncMonitor {
     /// Returns how long the sync has taken.
     pub(crate) fn finish_log_sync(&self) -> Duration {
         self.is_log_active.set(true);
-        self.last_duration.set(elapsed(self.log_since.take()));
+        self.record_sync(elapsed(self.log_since.take()));
         self.last_duration.get()
+    }
+
+    fn record_sync(&self, duration: Duration) {
+        let previous = self.last_duration.replace(duration);
+        let has_sped_up = previous >= SLOW_SYNC && duration < previous / 2;
+        if duration >= STALL_TIMEOUT || has_sped_up {
+            self.recovered_at.set(Some(Instant::now()));
+        }
+    }
+
+    /// Returns when a stall has last ended, or a slow disk has become much faster.
+    pub(crate) fn recovered_at(&self) -> Option<Instant> {
+        self.recovered_at.get()
     }
 
     /// Returns for how long the oldest sync in progress has been waiting.
@@ -79,7 +95,7 @@ impl SyncMonitor {
             self.probe_since.set(Some(Instant::now()));
             // Only the time matters. The log reports a disk that is full or has failed.
             let _ = run_blocking(move || write_probe(&*folder)).await;
-            self.last_duration.set(elapsed(self.probe_since.take()));
+            self.record_sync(elapsed(self.probe_since.take()));
 
             sleep(PROBE_INTERVAL).await;
             while self.is_log_active.take() {

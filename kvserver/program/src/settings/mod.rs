@@ -8,6 +8,7 @@
 
 pub(crate) mod environment;
 mod file;
+mod limits;
 mod managed;
 mod plan;
 mod table;

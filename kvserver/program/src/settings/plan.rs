@@ -95,6 +95,7 @@ impl Settings {
         let mut server = self.offline_settings().map_err(|error| vec![error.to_string()])?;
         self.apply_addresses(&mut server, own_entry);
         self.apply_server_options(&mut server);
+        errors.extend(self.check_limits(server.memory_quota));
         server.member_file_folders = self.member_file_folders(&server);
         match values::find_replaced_server(self.text("cluster.replace"), &nodes) {
             Ok(replaced) => server.replaces = replaced,
@@ -139,6 +140,7 @@ impl Settings {
         let limits = kv_http::Limits {
             connections: self.parsed("api.max-connections"),
             imports: self.parsed("api.max-imports"),
+            request_bytes: server.request_limits.max_bytes,
             ..kv_http::Limits::default()
         };
         let alias =
@@ -256,14 +258,16 @@ impl Settings {
         }
     }
 
-    /// Returns just the server's identity and data directory, for commands that operate on a
+    /// Returns just the server's identity, data directory and limits, for commands that operate on a
     /// stopped server.
     pub(crate) fn offline_settings(&self) -> anyhow::Result<kv_node::Settings> {
         let nodes = self.value("cluster.nodes", |text| values::parse_nodes(text).ok());
         let me = self.me(&nodes)?;
         let members = nodes.into_iter().map(|(server, entry)| (server, entry.address)).collect();
         let data = Path::new(self.text("storage.data")).join(me.to_string());
-        Ok(kv_node::Settings::new(self.text("cluster.name"), me, members, data))
+        let mut server = kv_node::Settings::new(self.text("cluster.name"), me, members, data);
+        self.apply_limits(&mut server);
+        Ok(server)
     }
 
     /// Returns the ID of this server.

@@ -91,7 +91,7 @@ const fn setting(
 }
 
 /// All settings, in the order of the manual.
-pub const SETTINGS: [Setting; 42] = [
+pub const SETTINGS: [Setting; 45] = [
     setting(
         "id",
         Kind::Id,
@@ -216,6 +216,13 @@ pub const SETTINGS: [Setting; 42] = [
         "Maximum total size of this server's trace files, at least 64KiB. The oldest ones are deleted",
     ),
     setting(
+        "history.max-size",
+        Kind::Size,
+        "128MiB",
+        "Compact the oldest revisions beyond this size, which may be up to half of the memory quota. \
+         The cluster keeps more once all members ask for more, and less once all ask for less",
+    ),
+    setting(
         "history.max-age",
         Kind::Duration,
         "",
@@ -223,6 +230,19 @@ pub const SETTINGS: [Setting; 42] = [
          only the size of the history is limited",
     ),
     setting("history.max-revisions", Kind::Number, "", "Compact all but this many revisions"),
+    setting(
+        "limits.max-request-bytes",
+        Kind::Size,
+        "1.5MiB",
+        "Maximum size of a write that this server accepts, from 1MiB to 10MiB",
+    ),
+    setting(
+        "limits.max-txn-ops",
+        Kind::Number,
+        "128",
+        "Maximum number of conditions, and of operations in each branch, in a transaction that this \
+         server accepts, from 8 to 10240",
+    ),
     setting("api.listen", Kind::AddressOrOff, "127.0.0.1:8080", "Address to listen on for HTTP"),
     setting(
         "api.address",

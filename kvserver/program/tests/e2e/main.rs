@@ -9,6 +9,8 @@ mod dev;
 mod full_store;
 mod join;
 mod kv;
+#[cfg(unix)]
+mod raised_limits;
 mod restore;
 #[cfg(unix)]
 mod settings;

@@ -99,9 +99,8 @@ fn pod_settings_are_valid_with_and_without_certificates() {
             let replacements =
                 [("/certificates", folder_path), ("/settings", folder_path), ("$(POD)", pod)];
             let stdout = check(environment(&text), &replacements);
-            let expected = format!(
-                "\n{server} listens on [::]:7001; HTTP: [::]:8080; health: [::]:8090"
-            );
+            let expected =
+                format!("\n{server} listens on [::]:7001; HTTP: [::]:8080; health: [::]:8090");
             assert!(
                 stdout.contains(&expected)
                     && stdout.contains("anyone who can reach it") == expects_warning,

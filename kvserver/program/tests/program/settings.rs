@@ -403,3 +403,29 @@ fn example_settings_are_valid_on_every_server() {
         );
     }
 }
+
+#[test]
+fn limits_must_be_in_range_and_fit_the_quota() {
+    let folder = temp_dir();
+    for (flag, value, quota, expected_error) in [
+        ("--history-max-size", "1GiB", "2GiB", None),
+        ("--history-max-size", "1GiB", "off", None),
+        ("--history-max-size", "1GiB", "1GiB", Some("needs a memory quota of 2.0 GiB")),
+        ("--history-max-size", "128MiB", "64MiB", Some("needs a memory quota of 256.0 MiB")),
+        ("--history-max-size", "128", "off", Some("from 1.0 MiB")),
+        ("--limits-max-request-bytes", "1572864", "8MiB", None),
+        ("--limits-max-request-bytes", "10485760", "160MiB", None),
+        ("--limits-max-request-bytes", "10MiB", "64MiB", Some("a memory quota of 160.0 MiB")),
+        ("--limits-max-request-bytes", "32MiB", "off", Some("from 1.0 MiB to 10.0 MiB")),
+        ("--limits-max-txn-ops", "10240", "160MiB", None),
+        ("--limits-max-txn-ops", "10240", "64MiB", Some("a memory quota of 160.0 MiB")),
+        ("--limits-max-txn-ops", "100000", "off", Some("from 8 to 10240")),
+        // The defaults work with any quota.
+        ("--raft-max-entries", "1", "8MiB", None),
+    ] {
+        let mut check = kvserver(&["check", flag, value, "--storage-memory-quota", quota]);
+        let (code, _, stderr) = output(check.current_dir(&folder));
+        assert_eq!(code == Some(0), expected_error.is_none(), "{flag} {value}: {stderr}");
+        assert!(stderr.contains(expected_error.unwrap_or_default()), "{flag} {value}: {stderr}");
+    }
+}

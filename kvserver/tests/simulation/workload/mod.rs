@@ -1,7 +1,8 @@
 //! One scenario that does everything at random: `clients` use the store through both protocols
 //! (`api`), and an `operator` changes the cluster, while the adversary attacks. `kv_workload`
-//! checks every response. Afterwards, `leases` must end, `watches` must report progress, and
-//! `hashes` must agree. `disasters` ends some runs by rebuilding the cluster.
+//! checks every response. Afterwards, `leases` must end, `watches` must report progress and
+//! outlast a `flood`, and `hashes` must agree.
+//! `disasters` ends some runs by rebuilding the cluster.
 //!
 //! Each seed chooses its own settings, clients and faults, so that one kind does not hide the
 //! effects of another.
@@ -11,7 +12,9 @@ mod clients;
 mod cluster;
 mod compactions;
 mod disasters;
+mod flood;
 mod hashes;
+mod lasting_watch;
 mod leases;
 mod locks;
 mod operator;
@@ -103,6 +106,7 @@ async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
     cluster.audit().await?;
     leases::await_expiry(&cluster).await?;
     watches::await_progress(&cluster).await?;
+    flood::maybe_flood(&cluster).await?;
     hashes::compare(&cluster).await?;
     disasters::maybe_inject_disaster(&cluster).await?;
     supervisor.abort();

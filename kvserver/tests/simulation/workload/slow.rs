@@ -1,7 +1,9 @@
 //! Faults that make something slow or silent, rather than dead. Each comes alone, so progress and
 //! health can be checked while it lasts.
 
+use super::clients::PREFIX;
 use super::cluster::{Cluster, failure};
+use super::lasting_watch::LastingWatch;
 use crate::world::{HUNG, Machine};
 use kv_cluster::protocol::{Check, NodeStatus};
 use kv_cluster::{NodeClient, Options, StoreClient};
@@ -36,7 +38,11 @@ pub(super) async fn maybe_inject_slow_fault(cluster: &Cluster) -> ScenarioResult
         leader.filter(|_| dice.percent(40)).cloned().unwrap_or_else(|| dice.pick(&machines));
 
     let at = match dice.draw(0..=5) {
-        0 | 1 => return hang_disk(cluster, &victim).await,
+        0 | 1 => {
+            // A watch that knows only this server must still be there when its disk has recovered.
+            let watch = LastingWatch::new(cluster, PREFIX, vec![victim.clone()]);
+            return watch.outlast(hang_disk(cluster, &victim)).await;
+        }
         2 | 3 => slow_down_disks(cluster).await?,
         4 => move_clients_away(cluster).await?,
         _ => silence_connections(cluster, &victim).await?,
@@ -172,6 +178,8 @@ async fn hang_disk(cluster: &Cluster, victim: &Machine) -> ScenarioResult {
         }
         Ok((status, _)) if status.leader == Some(status.server) => "it still led".to_owned(),
         Ok(_) => {
+            // Sometimes go on for longer than any allowance for a slow disk.
+            sleep(Duration::from_secs(cluster.world.dice.pick(&[0, 0, 20]))).await;
             victim.delay_syncs(Duration::ZERO);
             return cluster.await_all_members().await;
         }

@@ -4,7 +4,7 @@
 use super::api::{Etcd, key_range, revision, to_pair};
 use super::clients::PREFIX;
 use super::cluster::{Cluster, failure, violated};
-use kv_fixture::etcd::{DEFAULT_WINDOW_BYTES, Stream, encode_frame};
+use kv_fixture::etcd::{CallError, DEFAULT_WINDOW_BYTES, Stream, encode_frame};
 use kv_node::etcd::messages as etcd;
 use kv_store::auth::ROOT;
 use kv_store::{Event, Keys, Revision};
@@ -20,6 +20,10 @@ pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
 const PREFIXES: [&str; 5] = [PREFIX, PREFIX, "key/1", "key/pair", "key/none"];
 /// The ID in the response to a progress request.
 const ALL_WATCHES: i64 = -1;
+const UNAVAILABLE: u16 = 14;
+const UNAUTHENTICATED: u16 = 16;
+/// What the test client reports in place of a code.
+const CONNECTION_LOST: u16 = u16::MAX;
 /// A few unread responses fill this window.
 const SMALL_WINDOW_BYTES: u32 = 500;
 /// The answers to this many progress requests fill that window, and twice as many a server's queue.
@@ -71,6 +75,8 @@ enum State {
     Closed,
     Creating,
     Open,
+    /// The client has asked to cancel it.
+    Cancelling,
 }
 
 /// A stream of etcd's protocol.
@@ -104,7 +110,7 @@ impl<'a, 'b> WatchStream<'a, 'b> {
             for index in 0..self.watches.len() {
                 match self.watches[index] {
                     (_, State::Closed) if dice.percent(70) => self.create(index, dice.percent(70)),
-                    (id, State::Open) if dice.percent(5) => self.cancel(id),
+                    (_, State::Open) if dice.percent(5) => self.cancel(index),
                     _ => {}
                 }
             }
@@ -117,11 +123,31 @@ impl<'a, 'b> WatchStream<'a, 'b> {
 
             let deadline = Instant::now() + Duration::from_millis(dice.draw(1..=500));
             while let Ok(response) = timeout_at(deadline, self.stream.next()).await {
-                let Ok(Some(response)) = response else { return Ok(()) };
-                self.check(response)?;
+                match response {
+                    Ok(Some(response)) => self.check(response)?,
+                    Ok(None) => return Ok(()),
+                    Err(error) => return self.check_end(error),
+                }
             }
         }
         Ok(())
+    }
+
+    /// Checks that etcd's client would resume after this error, and not give up its watches.
+    fn check_end(&self, (code, text): CallError) -> Result<(), Violation> {
+        // These streams require no leader. The client logs in again if it is unauthenticated.
+        if [UNAVAILABLE, UNAUTHENTICATED, CONNECTION_LOST].contains(&code)
+            && text != "etcdserver: no leader"
+        {
+            return Ok(());
+        }
+        let message = format!("A stream of watches ended with code {code}: {text}.");
+        Err(Violation {
+            witnesses: vec![self.cluster.note(message.clone())],
+            message,
+            expected: "It should end only with an error after which its client resumes.",
+            loses_data: false,
+        })
     }
 
     /// Reads nothing until the server's queue is full, so that its watches fall behind.
@@ -171,7 +197,9 @@ impl<'a, 'b> WatchStream<'a, 'b> {
         self.stream.send_message(&etcd::WatchRequest { create_request, ..Default::default() });
     }
 
-    fn cancel(&mut self, watch_id: i64) {
+    fn cancel(&mut self, index: usize) {
+        let (watch_id, _) = self.watches[index];
+        self.watches[index] = (watch_id, State::Cancelling);
         let cancel_request = Some(etcd::WatchCancelRequest { watch_id });
         self.stream.send_message(&etcd::WatchRequest { cancel_request, ..Default::default() });
     }
@@ -187,27 +215,34 @@ impl<'a, 'b> WatchStream<'a, 'b> {
         let events: Vec<Event> = response.events.into_iter().map(decode_event).collect();
         let reached = events.last().map_or(revision(&response.header), Event::revision);
         for (watcher, (id, state)) in self.watchers.iter_mut().zip(&mut self.watches) {
-            let is_addressed =
-                if is_broadcast { *state == State::Open } else { *id == response.watch_id };
+            let is_open = matches!(state, State::Open | State::Cancelling);
+            let is_addressed = if is_broadcast { is_open } else { *id == response.watch_id };
             if !is_addressed {
                 continue;
             }
+            let violation = |problem: &str, expected| Violation {
+                message: format!("Watch {id} {problem}."),
+                expected,
+                witnesses: vec![self.cluster.note(format!("watch {id}: revision {reached}"))],
+                loses_data: false,
+            };
+
             if response.compact_revision > 0 {
                 watcher.skip_to(response.compact_revision)?;
+            } else if response.canceled && *state != State::Cancelling {
+                let problem = format!("was cancelled: {:?}", response.cancel_reason);
+                return Err(violation(&problem, "Only its client or a compaction should end it."));
             }
+
             if response.canceled {
                 *state = State::Closed;
             } else if response.created {
                 *state = State::Open;
-            } else if *state == State::Open {
+            } else if is_open {
                 watcher.receive(reached, events.clone())?;
             } else {
-                return Err(Violation {
-                    message: format!("Watch {id} got a response while it was not open."),
-                    expected: "It should get none before its creation or after its cancellation.",
-                    witnesses: vec![self.cluster.note(format!("watch {id}: revision {reached}"))],
-                    loses_data: false,
-                });
+                let expected = "It should get none before its creation or after its cancellation.";
+                return Err(violation("got a response while it was not open", expected));
             }
         }
         Ok(())
@@ -222,7 +257,7 @@ fn is_progress(response: &etcd::WatchResponse) -> bool {
     response.events.is_empty() && !response.created && !response.canceled
 }
 
-fn decode_event(event: etcd::Event) -> Event {
+pub(super) fn decode_event(event: etcd::Event) -> Event {
     const PUT: i32 = 0;
     let pair = to_pair(event.kv.unwrap_or_default());
     let previous = event.prev_kv.map(to_pair);

@@ -27,8 +27,17 @@ pub struct EtcdSnapshot {
     pub backup: Vec<u8>,
     /// Whether the file ends with a checksum. If not, it was copied from a data directory.
     pub has_checksum: bool,
-    /// The keys whose current values no request can write again. etcd's limit can be raised.
-    pub oversized_keys: Vec<Bytes>,
+    /// The keys whose current values only a request above the default limit can write again.
+    pub oversized_keys: Vec<OversizedKey>,
+}
+
+/// A key with a large value.
+#[derive(Debug)]
+pub struct OversizedKey {
+    /// The key.
+    pub key: Bytes,
+    /// The size of a request that puts its value.
+    pub request_bytes: usize,
 }
 
 /// Whether a file with these first 20 bytes is an etcd snapshot.
@@ -99,7 +108,7 @@ fn parse_revision_key(key: &[u8]) -> Option<RevisionKey> {
 
 /// Reads the compacted revision, the leases, the keys and the users. Also lists the oversized keys.
 /// Returns `None` if the database is corrupted.
-fn read_store(database: &Database<'_>) -> Option<(StoreBuilder, Vec<Bytes>)> {
+fn read_store(database: &Database<'_>) -> Option<(StoreBuilder, Vec<OversizedKey>)> {
     let mut head = Head { revision: 1, compacted: 0, gaps: Vec::new(), leases: Vec::new() };
     for (name, value) in database.bucket("meta")? {
         if matches!(name, b"finishedCompactRev" | b"scheduledCompactRev") {
@@ -133,8 +142,8 @@ fn read_store(database: &Database<'_>) -> Option<(StoreBuilder, Vec<Bytes>)> {
         }
     }
 
-    let oversized = keys.iter().filter(|(key, versions)| is_oversized(key, versions));
-    let oversized_keys = oversized.map(|(key, _)| key.clone()).collect();
+    let oversized = keys.iter().filter_map(|(key, versions)| to_oversized_key(key, versions));
+    let oversized_keys = oversized.collect();
 
     head.revision = head.revision.max(head.compacted).max(1);
     let mut store = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
@@ -143,12 +152,13 @@ fn read_store(database: &Database<'_>) -> Option<(StoreBuilder, Vec<Bytes>)> {
     if store.is_consistent() { Some((store, oversized_keys)) } else { None }
 }
 
-/// Whether a put of the key's current value would exceed the limit for a request.
-fn is_oversized(key: &Bytes, versions: &[Version]) -> bool {
-    let Some(Version { value, lease, .. }) = versions.last() else { return false };
-    let put = Put { key: key.clone(), value: value.clone(), lease: Some(*lease), previous: false };
-    let entry = Entry::Command(Command::Do(Operation::Put(put)));
-    value.is_some() && labrpc::encode(&entry).len() > MAX_REQUEST_BYTES
+/// Returns the key if a put of its current value would exceed the default limit for a request.
+fn to_oversized_key(key: &Bytes, versions: &[Version]) -> Option<OversizedKey> {
+    let Version { value, lease, .. } = versions.last()?;
+    let value = Some(value.clone()?);
+    let put = Put { key: key.clone(), value, lease: Some(*lease), previous: false };
+    let request_bytes = labrpc::encode(&Entry::Command(Command::Do(Operation::Put(put)))).len();
+    (request_bytes > MAX_REQUEST_BYTES).then(|| OversizedKey { key: key.clone(), request_bytes })
 }
 
 #[test]
@@ -172,5 +182,6 @@ fn only_current_values_above_the_request_limit_are_oversized() {
     let writer = super::bolt::Writer::new(vec![("key", entries.into_iter().collect())]);
     let file = writer.into_chunks().collect::<Vec<_>>().concat();
     let snapshot = EtcdSnapshot::read(&file, false).expect("the snapshot is valid");
-    assert_eq!(snapshot.oversized_keys, [Bytes::from("large")]);
+    let keys: Vec<_> = snapshot.oversized_keys.into_iter().map(|it| it.key).collect();
+    assert_eq!(keys, [Bytes::from("large")]);
 }

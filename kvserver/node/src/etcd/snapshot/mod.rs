@@ -14,4 +14,4 @@ mod import;
 mod users;
 
 pub(crate) use import::KEEP_REVISION;
-pub use import::{EtcdSnapshot, is_etcd_snapshot};
+pub use import::{EtcdSnapshot, OversizedKey, is_etcd_snapshot};

@@ -40,6 +40,8 @@ impl Version {
 pub(super) struct MixedCluster {
     pub(super) servers: Cluster,
     tls: Option<PathBuf>,
+    /// Further options for the servers of the new version.
+    new_options: &'static [&'static str],
 }
 
 impl MixedCluster {
@@ -49,7 +51,7 @@ impl MixedCluster {
 
     /// Starts servers that use the certificates in this directory, if one is given.
     pub(super) fn start_with_tls(versions: [Version; 3], tls: Option<PathBuf>) -> MixedCluster {
-        let mut cluster = MixedCluster { servers: Cluster::new(3), tls };
+        let mut cluster = MixedCluster { servers: Cluster::new(3), tls, new_options: &[] };
         for (server, version) in (1..).zip(versions) {
             cluster.run(server, version);
         }
@@ -63,6 +65,9 @@ impl MixedCluster {
         // This forces a stopped server to catch up by snapshot from a server running the other
         // version.
         command.args(["--storage-snapshot-size", "4KiB", "--storage-trailing-entries", "5"]);
+        if version == New {
+            command.args(self.new_options);
+        }
         if let Some(tls) = &self.tls {
             command.arg("--security-authority").arg(tls.join("ca.pem"));
             command.arg("--security-certificate").arg(tls.join(format!("s{server}.pem")));
@@ -243,6 +248,37 @@ fn cluster_with_one_released_server_can_be_created() {
             cluster.kv(version).run_all_commands(old_index + 1);
         }
     }
+}
+
+#[test]
+#[ignore = "requires released programs in the directory RAFTLAB_OLD_PROGRAMS; .ci/nightly provides them"]
+fn raised_limits_wait_for_the_last_server_of_a_store() {
+    let mut cluster = MixedCluster::start([New, New, New]);
+    cluster.kv(New).retry("status");
+    cluster.new_options = &["--history-max-size=1GiB", "--limits-max-txn-ops=200"];
+    for (server, version) in [(3, Old), (1, New), (2, New)] {
+        cluster.switch_version(server, version);
+    }
+
+    let kv = cluster.kv(New);
+    let puts: Vec<_> =
+        (0..200).map(|n| format!(r#"{{"put":{{"key":"{n}","value":""}}}}"#)).collect();
+    let transact = format!(r#"txn {{"then":[{}]}}"#, puts.join(","));
+    let (is_applied, message) = kv.run(&transact);
+    assert!(!is_applied && message.contains("earlier version (s3)"), "{message}");
+    // The old server has not met an entry that it cannot decode.
+    kv.retry("cluster transfer s3");
+    kv.run_ok("put greeting hello");
+
+    cluster.switch_version(3, New);
+    kv.retry(&transact);
+    let has_changed = |server| {
+        let lines = cluster.servers.program(server).output_lines();
+        lines.iter().any(|line| line.contains("now keeps 1.0 GiB of history"))
+    };
+    wait_until("the history has grown", || (1..=3).any(has_changed));
+    cluster.run(4, Old).wait_for_line("does not support this cluster's history.max-size");
+    assert_eq!(kv.member_count(), 3);
 }
 
 #[test]

@@ -17,6 +17,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, watches_continue_and_start_during_an_election),
     case!(3, a_restarted_server_never_reports_no_leader_to_a_watch),
     case!(3, watches_move_away_from_a_hung_disk),
+    case!(3, disks_that_recover_cancel_no_watch),
 ];
 
 async fn watch(servers: &Servers, server: u8) -> Result<Stream, CallError> {
@@ -80,4 +81,39 @@ async fn watches_move_away_from_a_hung_disk(servers: &Servers) {
     assert_eq!(events.expect("the server is running"), Err(NodeError::NoLeader));
     assert_is_retried(stream.next::<WatchResponse>().await);
     assert_is_retried(watch(servers, 1).await);
+}
+
+async fn disks_that_recover_cancel_no_watch(servers: &Servers) {
+    servers.start().await;
+    // A client that knows only this server keeps asking it, also just after the disk has recovered.
+    let keep_watching = async || loop {
+        match watch(servers, 1).await {
+            Ok(mut stream) => assert_is_retried(stream.next::<WatchResponse>().await),
+            result => assert_is_retried(result),
+        }
+        sleep(Duration::from_millis(15)).await;
+    };
+    let hang = async |machines: &[u8], duration_ms| {
+        for machine in machines {
+            servers.machine(*machine).delay_syncs(HUNG);
+        }
+        sleep(Duration::from_millis(duration_ms)).await;
+        for machine in machines {
+            servers.machine(*machine).delay_syncs(Duration::ZERO);
+        }
+        sleep(Duration::from_secs(3)).await;
+    };
+    let story = async {
+        hang(&[1], 32_000).await;
+        hang(&[1, 2, 3], 32_000).await;
+
+        // An election that waits for the disks, for less time than counts as a stall.
+        let leader = servers.wait_for_status(|_| true).await.server.0;
+        servers.machine(if leader == 1 { 2 } else { leader }).kill();
+        hang(&[1, 2, 3], 4_500).await;
+    };
+    tokio::select! {
+        () = keep_watching() => {}
+        () = story => {}
+    }
 }

@@ -9,6 +9,8 @@ mod locks;
 mod logins;
 mod maintenance;
 mod operations;
+mod overtaking;
+mod settings;
 mod shutdown;
 mod watches;
 
@@ -48,6 +50,8 @@ pub(super) fn cases() -> Vec<Scenario> {
         logins::CASES,
         maintenance::CASES,
         operations::CASES,
+        overtaking::CASES,
+        settings::CASES,
         shutdown::CASES,
         watches::CASES,
     ]

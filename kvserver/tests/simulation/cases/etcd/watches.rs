@@ -18,14 +18,14 @@ pub(super) const CASES: &[Scenario] = &[
     case!(1, unread_responses_are_not_copied_and_arrive_later),
 ];
 
-async fn put(client: &Client, key: &'static str, value: Vec<u8>) -> i64 {
+pub(super) async fn put(client: &Client, key: &'static str, value: Vec<u8>) -> i64 {
     let put = PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() };
     let put: PutResponse =
         client.call("etcdserverpb.KV/Put", &put).await.expect("the write succeeds");
     put.header.expect("the field is set").revision
 }
 
-fn create(stream: &mut Stream, create: WatchCreateRequest) {
+pub(super) fn create(stream: &mut Stream, create: WatchCreateRequest) {
     stream.send_message(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
 }
 
@@ -41,7 +41,7 @@ async fn next_progress(stream: &mut Stream) -> (i64, i64) {
     (response.watch_id, response.header.expect("the field is set").revision)
 }
 
-async fn next(stream: &mut Stream) -> WatchResponse {
+pub(super) async fn next(stream: &mut Stream) -> WatchResponse {
     stream.next().await.expect("the stream continues").expect("the stream continues")
 }
 
