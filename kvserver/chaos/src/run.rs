@@ -113,8 +113,8 @@ pub(crate) struct FinalState {
 
 /// Timeout for the servers to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the last fault waits for its preconditions to be met.
-const LAST_FAULT_TIMEOUT_MS: u64 = 20_000;
+/// How long the first fault of a requested kind waits until the cluster is ready for it.
+const FAULT_TIMEOUT_MS: u64 = 20_000;
 
 /// Sets up the slow-disk and full-disk faults. If both are requested, servers alternate between a
 /// real disk, which can be throttled, and a small disk.
@@ -205,9 +205,8 @@ pub(crate) fn run(
     let schedule_start = Instant::now();
     clients.phase.send_replace(Phase::Work);
     let initial_memory: Vec<_> = testbed.servers.iter().map(Server::memory).collect();
-    let planned = schedule(plan.seed, plan.time, plan.servers, &plan.faults);
     let (mut injected_faults, mut skipped) =
-        run_schedule(&mut testbed, &planned, schedule_start, &mut ticker, &mut on_fault)?;
+        run_schedule(&mut testbed, plan, schedule_start, &mut ticker, &mut on_fault)?;
 
     let mut min_memory = vec![None; initial_memory.len()];
     let (mut recorded, final_state, mut disaster) = match testbed.majority_lost_at {
@@ -389,11 +388,16 @@ fn wait_for_recovery(
 /// their starts, and the number of faults skipped.
 fn run_schedule(
     testbed: &mut Testbed,
-    planned: &[PlannedFault],
+    plan: &Plan,
     schedule_start: Instant,
     ticker: &mut Ticker<'_>,
     on_fault: &mut impl FnMut(Duration, &str, u64),
 ) -> Result<(BTreeMap<usize, InjectedFault>, usize), RunError> {
+    let planned = schedule(plan.seed, plan.time, plan.servers, &plan.faults);
+    let mut needed_kinds = if plan.needs_every_fault { plan.faults.clone() } else { Vec::new() };
+    // How long the next fault has waited, and all faults so far. That postpones the later ones.
+    let mut waited_ms = 0;
+    let mut delay_ms = 0;
     let mut injected_faults = BTreeMap::new();
     let mut skipped = 0;
     let mut next = 0;
@@ -414,17 +418,20 @@ fn run_schedule(
             };
             injected_faults.insert(active.number, fault);
         }
-        while let Some(fault) = planned.get(next).filter(|fault| fault.at_ms <= now_ms) {
+        while let Some(fault) = planned.get(next).filter(|fault| fault.at_ms + delay_ms <= now_ms) {
             match testbed.begin(next, PlannedFault { at_ms: now_ms, ..*fault })? {
                 Some(active) => on_fault(now, &active.text, fault.duration_ms),
-                // The last fault waits until every server is back.
-                None if fault.kind == Kind::LostMajority
-                    && now_ms < fault.at_ms + LAST_FAULT_TIMEOUT_MS =>
-                {
+                // An earlier fault may still be in its way, and there may be no other of its kind.
+                None if needed_kinds.contains(&fault.kind) && waited_ms < FAULT_TIMEOUT_MS => {
+                    let overdue_ms = now_ms - (fault.at_ms + delay_ms);
+                    waited_ms += overdue_ms;
+                    delay_ms += overdue_ms;
                     break;
                 }
                 None => skipped += 1,
             }
+            needed_kinds.retain(|kind| *kind != fault.kind);
+            waited_ms = 0;
             next += 1;
         }
     }

@@ -9,6 +9,7 @@ mod runs;
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![
         runs::kills_partitions_and_pauses_lose_no_data,
+        runs::a_requested_fault_waits_for_an_earlier_one,
         runs::a_survivor_that_has_just_started_is_recovered,
         runs::no_server_outlives_a_run_that_is_stopped_or_killed,
         machine::partitioned_hosts_are_unreachable_until_the_fault_ends,

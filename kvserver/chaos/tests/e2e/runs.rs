@@ -71,6 +71,15 @@ pub(crate) fn kills_partitions_and_pauses_lose_no_data() {
     run(3, Duration::from_secs(12), &[Kind::Kill, Kind::Cut, Kind::Pause]);
 }
 
+/// This seed plans the only rolling restart while a server is down.
+pub(crate) fn a_requested_fault_waits_for_an_earlier_one() {
+    let kinds = [Kind::Rolling, Kind::Kill];
+    let time = Duration::from_secs(8);
+    let planned = schedule(1, time, SERVERS, &kinds);
+    assert!(planned[1].kind == Kind::Rolling && planned[1].at_ms < planned[0].ends_ms());
+    run(1, time, &kinds);
+}
+
 /// These seeds restart or stop the only server that keeps its disk, just before the recovery.
 pub(crate) fn a_survivor_that_has_just_started_is_recovered() {
     for seed in [6, 7] {
