@@ -64,8 +64,11 @@ pub(super) fn assemble(
     opened: OpenedState,
     host: Rc<dyn Host>,
 ) -> Result<(Acceptor, Rc<Peers>), StartError> {
-    let OpenedState { wal, address_book, storage, snapshot, last_index } = opened;
+    let OpenedState { wal, address_book, storage, snapshot, last_index, is_created_alone } = opened;
     let admission = open_admission(&settings, address_book, &wal, last_index, &*host)?;
+    if is_created_alone {
+        admission.create_cluster_id().map_err(failed_to("store the cluster's ID"))?;
+    }
     let meter = storage.meter.clone();
     let migration_index = storage.migration_index.clone();
     let rotation_index = storage.tail().and_then(Option::<Rotation>::last_change);

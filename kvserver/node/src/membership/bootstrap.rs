@@ -312,11 +312,14 @@ impl Bootstrap {
                     let known_disks = responders(&responses)
                         .filter(|(_, view)| view.created || step == NextStep::Create)
                         .flat_map(|(_, view)| view.disks.clone());
-                    let result = disks
-                        .import_identities(me, known_disks)
-                        .and_then(|()| self.draw_cluster_id(&step))
-                        .and_then(|()| address_book.record_creation());
-                    match result {
+                    let record = || {
+                        disks.import_identities(me, known_disks)?;
+                        if step == NextStep::Create {
+                            self.peers.admission.create_cluster_id()?;
+                        }
+                        address_book.record_creation()
+                    };
+                    match record() {
                         Ok(()) if step == NextStep::Create => tracing::info!("created the cluster"),
                         Ok(()) => tracing::info!("joined the new cluster"),
                         Err(reason) => {
@@ -332,16 +335,6 @@ impl Bootstrap {
             // connects.
             let _ = timeout(delay, address_book.recheck.notified()).await;
         }
-    }
-
-    /// Gives the cluster its ID for etcd clients, if this server creates it.
-    fn draw_cluster_id(&self, step: &NextStep) -> std::io::Result<()> {
-        if *step != NextStep::Create {
-            return Ok(());
-        }
-        // This number is random for each start. A response would omit the ID 0.
-        let Admission { disks, profiles, .. } = &*self.peers.admission;
-        profiles.create_cluster_id(disks.identity.drawn.max(1))
     }
 
     /// Checks whether another server runs a different service.

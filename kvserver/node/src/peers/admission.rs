@@ -192,6 +192,13 @@ impl Admission {
         }
     }
 
+    /// Gives the cluster that this server creates its ID for etcd clients, and makes that durable.
+    pub(crate) fn create_cluster_id(&self) -> io::Result<()> {
+        // This number is drawn at each start. A response would omit the ID 0.
+        self.profiles.adopt_cluster_id(self.disks.identity.drawn.max(1));
+        self.profiles.write_now()
+    }
+
     /// Returns the random ID for etcd clients, if the cluster has one and all members report it.
     pub(crate) fn etcd_cluster_id(&self) -> Option<u64> {
         let id = self.profiles.own_report()?.etcd_cluster_id?;

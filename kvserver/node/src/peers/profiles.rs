@@ -151,7 +151,7 @@ impl Profiles {
 
     /// Records an ID that was drawn for this cluster. If its creation was repeated, there are two,
     /// and all servers settle on the higher one.
-    pub(crate) fn adopt_cluster_id(&self, id: u64) {
+    pub(super) fn adopt_cluster_id(&self, id: u64) {
         let report = self.own_report().map(|report| OwnReport {
             etcd_cluster_id: report.etcd_cluster_id.max(Some(id)),
             ..report
@@ -159,9 +159,7 @@ impl Profiles {
         self.set_report(self.me, report);
     }
 
-    /// Records the ID of the cluster that this server creates, and makes it durable.
-    pub(crate) fn create_cluster_id(&self, id: u64) -> io::Result<()> {
-        self.adopt_cluster_id(id);
+    pub(super) fn write_now(&self) -> io::Result<()> {
         self.save(&self.known.borrow());
         self.file.write_now()
     }

@@ -17,6 +17,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, the_history_changes_once_all_members_ask_for_it),
     case!(3, nothing_new_takes_effect_while_a_member_is_older),
     case!(3, a_new_cluster_has_a_random_id_and_keeps_it),
+    case!(1, each_cluster_of_one_server_has_its_own_id),
 ];
 
 const RAISED: RequestLimits = RequestLimits { max_bytes: 3 << 20, max_txn_ops: 1_000 };
@@ -198,4 +199,18 @@ async fn a_new_cluster_has_a_random_id_and_keeps_it(servers: &Servers) {
     }
     servers.wait_for_status(|_| true).await;
     assert_eq!(cluster_id(servers, 1).await, NAME_HASH);
+}
+
+async fn each_cluster_of_one_server_has_its_own_id(servers: &Servers) {
+    let mut ids = vec![NAME_HASH.to_owned()];
+    for _ in 0..2 {
+        servers.wipe(&[1]);
+        servers.start().await;
+        let id = cluster_id(servers, 1).await;
+        assert!(!ids.contains(&id), "{id} is one of {ids:?}");
+        servers.reboot(1, |_| {}).await;
+        assert_eq!(cluster_id(servers, 1).await, id);
+        servers.stop(1).await;
+        ids.push(id);
+    }
 }
