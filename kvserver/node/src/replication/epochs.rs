@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use tokio::sync::watch;
 
 /// The number of epochs in a full history.
-const EPOCH_COUNT: usize = 8;
+pub(super) const EPOCH_COUNT: usize = 8;
 
 #[derive(Debug, Default)]
 pub(crate) struct Epochs {
@@ -52,8 +52,8 @@ impl Epochs {
     }
 
     /// Returns the number of complete epochs that a watcher at this revision has yet to read.
-    pub(crate) fn lag_of(&self, next_revision: Revision) -> u32 {
+    pub(crate) fn lag_of(&self, next_revision: Revision) -> usize {
         let unread_starts = self.starts.iter().take_while(|start| **start > next_revision);
-        unread_starts.count().saturating_sub(1) as u32
+        unread_starts.count().saturating_sub(1)
     }
 }

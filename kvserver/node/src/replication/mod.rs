@@ -23,6 +23,7 @@ mod sessions;
 mod snapshot;
 mod store_machine;
 mod watcher;
+mod write_pacing;
 
 pub(crate) use entry::decode_entry;
 pub use entry::is_replica_entry;

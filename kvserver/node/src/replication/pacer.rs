@@ -6,10 +6,6 @@
 //! The pacer also bounds the memory for large results: only a few are *collected* (built) at a
 //! time, and none while too many finished results are still *unsent* to their clients.
 //!
-//! A watch gets one step per turn, whereas every writer's connection is read in between. So while a
-//! watch lags, writes take turns too: the more, the closer it is to the end of the history. A turn
-//! takes no time unless there is other work, so a watch whose client is slow delays no write.
-//!
 //! Decision: long work waits in one queue before each step. Reason: the delay for Raft does not
 //! grow with the number of readers. Rejected: `yield_now` alone, after which every reader runs.
 
@@ -17,7 +13,7 @@ use labrpc::Host;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit, mpsc, oneshot};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot};
 
 /// The number of keys or changes that a request may examine without waiting for its turn.
 pub(crate) const FIRST_STEP: usize = 128;
@@ -34,19 +30,6 @@ const MAX_COLLECTORS: usize = 2;
 const MAX_UNSENT_BYTES: usize = 64 << 20;
 /// The interval at which a collector checks whether unsent results have freed their memory.
 const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The size of the writes that one turn admits. It halves with each epoch by which a watch lags.
-const WRITE_BYTES_PER_TURN: usize = 64 << 10;
-/// How long a watch's lag counts. One whose client has stopped reading does not report it again.
-const LAG_LIFETIME: Duration = Duration::from_secs(1);
-/// The longest that a write waits for its turns, however many watches there are.
-const MAX_WRITE_DELAY: Duration = Duration::from_secs(1);
-
-/// The highest lag that a watch has recently reported.
-#[derive(Clone, Copy)]
-struct Lag {
-    epochs: u32,
-    expires_at: Duration,
-}
 
 /// Hands out turns. A turn allows one step of a long read, after which it must queue up again.
 pub(crate) struct Pacer {
@@ -58,9 +41,6 @@ pub(crate) struct Pacer {
     unsent_bytes: Rc<Cell<usize>>,
     /// The maximum size of the pairs or events in one result.
     max_result_bytes: Cell<usize>,
-    lag: Cell<Option<Lag>>,
-    /// The size of the writes that have not taken a turn yet. Writes queue up for this lock.
-    unpaced_bytes: Mutex<usize>,
 }
 
 /// Counts a result as unsent until it is dropped.
@@ -89,15 +69,9 @@ impl Pacer {
                 }
             }
         }));
-        Pacer {
-            host,
-            turns,
-            collectors: Semaphore::new(MAX_COLLECTORS),
-            unsent_bytes: Rc::default(),
-            max_result_bytes: Cell::new(usize::MAX),
-            lag: Cell::new(None),
-            unpaced_bytes: Mutex::new(0),
-        }
+        let collectors = Semaphore::new(MAX_COLLECTORS);
+        let max_result_bytes = Cell::new(usize::MAX);
+        Pacer { host, turns, collectors, unsent_bytes: Rc::default(), max_result_bytes }
     }
 
     /// Returns the limit for the pairs or events of one result.
@@ -119,44 +93,6 @@ impl Pacer {
         // Both fail if the server has stopped.
         let _ = self.turns.send(sender);
         let _ = turn.await;
-    }
-
-    /// Records that a watch is reading, and is this many epochs of the history behind.
-    pub(crate) fn report_lag(&self, epochs: u32) {
-        if epochs > 0 && self.current_lag().is_none_or(|highest| epochs >= highest) {
-            self.lag.set(Some(Lag { epochs, expires_at: self.host.now() + LAG_LIFETIME }));
-        }
-    }
-
-    fn current_lag(&self) -> Option<u32> {
-        let lag = self.lag.take().filter(|lag| self.host.now() < lag.expires_at)?;
-        self.lag.set(Some(lag));
-        Some(lag.epochs)
-    }
-
-    /// Lets the watches that lag catch up, before writes of this size are proposed.
-    pub(crate) async fn pace_writes(&self, bytes: usize) {
-        if self.current_lag().is_some() {
-            Box::pin(self.take_turns_for(bytes)).await;
-        }
-    }
-
-    async fn take_turns_for(&self, bytes: usize) {
-        let deadline = self.host.now() + MAX_WRITE_DELAY;
-        let mut unpaced_bytes = self.unpaced_bytes.lock().await;
-        let mut remaining = std::mem::take(&mut *unpaced_bytes) + bytes;
-        while let Some(epochs) = self.current_lag()
-            && self.host.now() < deadline
-        {
-            let bytes_per_turn = WRITE_BYTES_PER_TURN >> epochs;
-            if remaining < bytes_per_turn {
-                // Small writes share a turn.
-                *unpaced_bytes = remaining;
-                return;
-            }
-            remaining -= bytes_per_turn;
-            self.next_turn().await;
-        }
     }
 
     /// Like `next_turn`, for a caller that collects pairs or events. If the result will be large,

@@ -24,6 +24,7 @@ use crate::replication::error::RequestError;
 use crate::replication::log::{Executor, Log, LogEntry, Machine};
 use crate::replication::pacer::Pacer;
 use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcClient};
+use crate::replication::write_pacing::WritePacing;
 use crate::replication::{ExecutedRequests, RequestId};
 use futures::future::{Either, select};
 use labrpc::{Host, allow_delayed_reply, incoming};
@@ -89,6 +90,7 @@ pub struct Shared<M: Machine> {
     confirms_by_entries: Cell<bool>,
     reads: reads::Queue,
     pub(crate) pacer: Pacer,
+    pub(crate) write_pacing: WritePacing,
     proposals: proposals::Queue,
     /// The last term in which a quorum has confirmed this server as the leader.
     confirmed_term: Cell<Option<Term>>,
@@ -249,6 +251,7 @@ impl<M: Machine> Replica<M> {
         let replica = Replica(Rc::new(Shared {
             me,
             pacer: Pacer::start(host.clone()),
+            write_pacing: WritePacing::new(host.clone()),
             host,
             peers,
             raft: OnceCell::new(),
@@ -440,6 +443,11 @@ impl<M: Machine> Replica<M> {
         }
     }
 
+    /// Delays another server's writes for this one's watches, but not until it asks again.
+    async fn pace_forwarded(&self, bytes: usize) {
+        self.write_pacing.wait(&self.pacer, bytes, RESPONSE_TIMEOUT / 2).await;
+    }
+
     /// Returns the leader, or `NotLeader` if this server knows none.
     fn leader(&self) -> Result<Leader, NotAccepted> {
         match self.raft().state().leader_id {
@@ -481,7 +489,7 @@ fn to_not_accepted(error: ProposeError) -> NotAccepted {
 impl<M: Machine> ReplicaRpc for Replica<M> {
     async fn propose(self, _: Context, entry: Vec<u8>) -> Result<(Index, Term), NotAccepted> {
         self.trace_received_from_follower(std::slice::from_ref(&entry));
-        self.pacer.pace_writes(entry.len()).await;
+        self.pace_forwarded(entry.len()).await;
         self.append(vec![entry]).await.pop().unwrap_or(Err(NotAccepted::Unknown))
     }
 
@@ -492,7 +500,7 @@ impl<M: Machine> ReplicaRpc for Replica<M> {
     ) -> Vec<Result<(Index, Term), NotAccepted>> {
         let entries: Vec<Vec<u8>> = entries.into_iter().map(ByteBuf::into_vec).collect();
         self.trace_received_from_follower(&entries);
-        self.pacer.pace_writes(entries.iter().map(Vec::len).sum()).await;
+        self.pace_forwarded(entries.iter().map(Vec::len).sum()).await;
         let results = self.append(entries).await;
         // The follower answers its clients when it executes the entries. It needs the results only
         // for retries.

@@ -133,7 +133,7 @@ impl Watcher {
         if self.notification.is_none() {
             let lag =
                 replica.with_log(|log| log.machine.as_mut().epochs.lag_of(self.next_revision));
-            replica.pacer.report_lag(lag);
+            replica.write_pacing.report_lag(lag);
         }
 
         let mut paused = None;

@@ -43,7 +43,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a request waits if its entry may be in the log.
 const MAX_WAIT: Duration = Duration::from_secs(10);
-/// How long a write waits for the memory of earlier ones.
+/// How long a write waits for the memory of earlier ones, and then for the watches that lag.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How much unused memory the entry of a waiting write may keep.
 const MAX_SPARE_BYTES: usize = 1 << 10;
@@ -227,7 +227,7 @@ impl StoreServer {
     /// Waits until an entry may be proposed. Returns `None` if the queue is full or too slow.
     async fn admit(&self, entry: &[u8]) -> Option<SemaphorePermit<'_>> {
         let memory = self.reserve_bytes(entry).await?;
-        self.replica.pacer.pace_writes(entry.len()).await;
+        self.replica.write_pacing.wait(&self.replica.pacer, entry.len(), QUEUE_TIMEOUT).await;
         Some(memory)
     }
 
