@@ -71,3 +71,36 @@ kubernetes_suite() {
     [ "$cached" = '0 of 0' ] || [ "${cached%% *}" != 0 ] || return 1
     [ "$pages" = $objects ] && [ "$kinds" = " $objects ADDED $objects DELETED $objects MODIFIED " ]
 }
+
+# Prints how often the API server has filled a watch cache, and the number of caches.
+cache_fills() {
+    k get --raw /metrics | awk '/^apiserver_watch_cache_initializations_total/ { fills += $2; caches += 1 } END { print fills, caches }'
+}
+
+# Updates one object until the history has been overrun, and then restarts the servers. No watch cache may have to be filled again.
+restart_suite() {
+    local n padding before after caches pid
+    start_api_server || return 1
+    k create configmap loud >/dev/null
+    padding=$(head -c 900000 /dev/zero | tr '\0' x)
+    read -r before caches < <(cache_fills)
+    for n in $(seq 180); do
+        printf '{"data":{"text":"%s%s"}}' "$n" "$padding" >"$work/patch"
+        again curl --silent --fail --insecure --noproxy '*' --request PATCH --header 'Authorization: Bearer token' \
+            --header 'Content-Type: application/merge-patch+json' --data-binary "@$work/patch" \
+            "https://127.0.0.1:$api/api/v1/namespaces/default/configmaps/loud" || return 1
+    done
+    for n in 1 2 3; do
+        pid=$(cat "$work/$side/s$n.pid")
+        kill "$pid"
+        while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
+        start_server $n
+        within 60 etcdctl --endpoints "$servers" endpoint health || return 1
+    done
+    # A cache that was cancelled waits for a few seconds before it lists its objects again.
+    sleep 10
+    read -r after caches < <(cache_fills)
+    stop_api_server
+    echo "restart: after 162 MB of updates, $((after - before)) of $caches watch caches were filled again"
+    [ "$after" = "$before" ]
+}
