@@ -7,7 +7,7 @@
 use crate::auth::keys_with_prefix;
 use kv_store::{Keys, Pair, Read, ReadResult};
 
-/// Number of pairs per read. A pair can be up to 1.5 MiB, and a message up to 16 MiB.
+/// Number of pairs per read. By default, a pair can be up to 1.5 MiB, and a message up to 16 MiB.
 const PAGE_SIZE: u64 = 8;
 
 /// Scans all keys with a prefix for hidden pairs.

@@ -121,7 +121,9 @@ pub(crate) async fn finalize_upgrade(requester: &Requester) -> Result<(), Failur
     let doubt = Doubt::default();
     let finalize =
         async |node: &NodeClient| doubt.track(node, node.finalize_upgrade(context())).await;
-    let explain = |error| doubt.explain(error, "the upgrade", "Run the command again");
+    // A server of the first version closes the connection, which looks like a lost response.
+    let advice = "Check that all servers are upgraded, and run the command again";
+    let explain = |error| doubt.explain(error, "the upgrade", advice);
     while !requester.ask(&finalize).await.map_err(explain)? {
         if Instant::now() >= deadline {
             let reason = "the upgrade started but did not finish in time. Run the command again";

@@ -17,8 +17,8 @@ mod bytes;
 mod cli;
 mod cluster;
 mod deadline;
-#[cfg_attr(not(target_os = "linux"), path = "unguarded.rs")]
 mod doubt;
+#[cfg_attr(not(target_os = "linux"), path = "unguarded.rs")]
 mod guard;
 mod input;
 mod keys;

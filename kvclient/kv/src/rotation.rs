@@ -21,7 +21,8 @@ async fn send(
 ) -> Result<RotationStatus, Failure> {
     let status = requester
         .ask_if_supported(async |node| doubt.track(node, node.rotation(context(), request)).await)
-        .await?;
+        .await
+        .map_err(|error| doubt.explain(error, "this step", "Run the command again"))?;
     let upgrade_message =
         "cannot replace the CA: the servers run an earlier version. Upgrade all of them";
     status.ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))
@@ -87,9 +88,8 @@ async fn repeat_until(
 ) -> Result<Progress, Failure> {
     let deadline = Instant::now() + requester.timeout + STEPS_TIMEOUT;
     let doubt = Doubt::default();
-    let explain = |error| doubt.explain(error, "this step", "Run the command again");
     loop {
-        let status = send(requester, request, &doubt).await.map_err(explain)?;
+        let status = send(requester, request, &doubt).await?;
         let (finished, lagging): (Vec<Server>, Vec<Server>) =
             status.steps.keys().partition(|server| status.steps[*server] >= target);
         let has_majority = finished.len() > lagging.len();

@@ -50,8 +50,8 @@ pub use lifecycle::process::{Exit, Process, RunningServer};
 pub use lifecycle::recover::RecoveryReport;
 pub use node::{Handle, NodeClient, ServerThread};
 pub use offline::{
-    adopt, create_cluster_early, knows_other_servers, last_entry, member_files, recover, restore,
-    would_create_cluster,
+    adopt, check_data, create_cluster_early, knows_other_servers, last_entry, member_files,
+    recover, restore, would_create_cluster,
 };
 pub use settings::{RequestLimits, Service, Settings};
 pub use storage::directory::DataDir;

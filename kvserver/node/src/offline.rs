@@ -26,6 +26,18 @@ pub fn would_create_cluster(settings: &Settings) -> Result<bool, StartError> {
     lifecycle::open::would_create_cluster(&DataDir::real(&settings.data), settings)
 }
 
+/// Checks that the data directory, if there is one, fits the settings. Changes nothing.
+///
+/// # Errors
+/// Returns an error if it has the data of another cluster, server or service.
+pub fn check_data(settings: &Settings) -> Result<(), StartError> {
+    let dir = DataDir::real(&settings.data);
+    // The start reports a damaged file, with its remedy.
+    let Ok(Some(cluster)) = read_cluster(&dir) else { return Ok(()) };
+    cluster.service.check(settings.service)?;
+    Ok(raft_wal::check_owner(&*dir.folder, &settings.identity()?)?)
+}
+
 /// If the server would create a cluster when it starts, does that now.
 ///
 /// # Errors

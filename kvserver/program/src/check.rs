@@ -9,6 +9,7 @@ use crate::sockets::{Socket, SocketError};
 use crate::{Failure, lost_data};
 use anyhow::bail;
 use raftlab_table::LEFT;
+use std::fs;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
@@ -39,6 +40,14 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
         let _ = writeln!(out, "Warning: {warning}");
     }
     check_paths(settings, &plan).map_err(Failure::usage)?;
+
+    let data = &plan.server.data;
+    if fs::read_dir(data).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
+        let _ =
+            writeln!(out, "Warning: {} is not checked: this user may not read it", data.display());
+        return Ok(());
+    }
+    kv_node::check_data(&plan.server).map_err(Failure::usage)?;
     lost_data::check_identity(settings)?;
     lost_data::check(settings, &plan.server)
 }

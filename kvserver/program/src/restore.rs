@@ -123,6 +123,10 @@ pub(crate) fn main(
     revision_increment: Option<u64>,
 ) -> Result<(), Failure> {
     check_settings(settings)?;
+    let errors = settings.check_limits(None);
+    if !errors.is_empty() {
+        return Err(Failure::usage_errors(errors));
+    }
     let mut settings = settings.offline_settings().map_err(Failure::usage)?;
     settings.revision_increment = revision_increment;
     let me = settings.me;

@@ -73,6 +73,14 @@ pub fn incarnation(folder: &dyn Folder) -> Result<u32, OpenError> {
     Ok(read_identity(folder)?.map_or(0, |owner| owner.incarnation))
 }
 
+/// Checks that a data directory belongs to this server, if it has been opened before.
+///
+/// # Errors
+/// Returns an error if it belongs to another, or in the same cases as [`incarnation`].
+pub fn check_owner(folder: &dyn Folder, expected: &crate::Identity) -> Result<(), OpenError> {
+    read_identity(folder)?.map_or(Ok(()), |owner| owner.check(expected, folder))
+}
+
 /// Reads a data directory and checks its contents.
 ///
 /// # Errors

@@ -81,7 +81,7 @@ pub use entries::Entries;
 pub use error::{Fault, OpenError};
 pub use files::{Blob, FileId, Folder, RealFolder, replace};
 pub use identity::Identity;
-pub use inspect::{Inspection, SegmentInfo, SnapshotInfo, incarnation, inspect};
+pub use inspect::{Inspection, SegmentInfo, SnapshotInfo, check_owner, incarnation, inspect};
 pub use open::Options;
 pub use pool::{MIN_SEGMENT_BYTES, segment_number};
 pub use reader::DiskReader;

@@ -149,12 +149,14 @@ pub fn holder_names(folder: &Path) -> io::Result<Vec<String>> {
     })?;
     for file in files {
         let path = file?.path();
-        if let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".pem"))
-            && name != "ca"
-            && !name.ends_with("-key")
-            && (folder.join(format!("{name}-key.pem")).exists() || !is_other_pem(&path))
-            && !is_authority(&path)
-        {
+        let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".pem"));
+        let Some(name) = name else { continue };
+        if name == "ca" || name.ends_with("-key") || is_authority(&path) {
+            continue;
+        }
+        // A link without a key is only another name for a holder's file.
+        let has_key = folder.join(format!("{name}-key.pem")).exists();
+        if has_key || !(is_other_pem(&path) || path.is_symlink()) {
             names.push(name.to_owned());
         }
     }
@@ -219,7 +221,12 @@ pub fn renew_without_key(folder: &Path, holder: &Holder, year: i32) -> io::Resul
         return Err(unrenewable_error(&path, "its type of key is not supported"));
     };
 
-    let names = Names { alt_names: holder.names().alt_names, ..Names::of(&old) };
+    // The file may be a copy. Its name must not give this key the rights of another server.
+    let old_names = Names::of(&old);
+    let mut alt_names = holder.names().alt_names;
+    alt_names
+        .retain(|name| *name != server_name(&holder.name) || old_names.alt_names.contains(name));
+    let names = Names { alt_names, ..old_names };
     let certificate = open_authority(folder)?.issue(&names, &key, year)?;
     Replacement::prepare_certificate(&path, &certificate)?.commit()?;
     Ok(path)

@@ -30,7 +30,7 @@ pub struct OpenedState {
     pub(super) snapshot: Option<LoadedSnapshot>,
     /// The index of the last log entry.
     pub(super) last_index: Index,
-    /// Whether this server has just created a cluster by itself.
+    /// Whether this server has created a cluster by itself, and has not used it yet.
     pub(super) is_created_alone: bool,
 }
 
@@ -75,12 +75,12 @@ pub(super) async fn open(
         stored_cluster.filter(|cluster| !(is_unused && awaits_join(cluster, settings)));
 
     // `new_cluster` is set only if the cluster is learned or created right here.
-    let is_created_alone =
-        stored_cluster.is_none() && settings.join.is_empty() && settings.members.len() == 1;
-    let new_cluster = if stored_cluster.is_none() && !settings.join.is_empty() {
+    let new_cluster = if stored_cluster.is_some() {
+        None
+    } else if !settings.join.is_empty() {
         let disk = wal.snapshots().disk();
         Some(join::fetch_cluster_info(settings, disk).await?)
-    } else if is_created_alone {
+    } else if settings.members.len() == 1 {
         // There are no other servers to ask. See `would_create_cluster`.
         Some(InitialCluster {
             initial_members: vec![settings.me],
@@ -124,6 +124,8 @@ pub(super) async fn open(
         AddressBook::open(settings, dir, wal.incarnation(), new_cluster, is_unused, service);
     let address_book = address_book.map_err(failed_to("use the data directory"))?;
 
+    // `create_cluster_early` or an interrupted start may have stored that cluster already.
+    let is_created_alone = is_unused && address_book.initial_members == [settings.me];
     Ok(OpenedState { wal, address_book, storage, snapshot, last_index, is_created_alone })
 }
 

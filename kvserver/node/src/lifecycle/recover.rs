@@ -140,7 +140,8 @@ pub(crate) async fn create_single_server_cluster(
             let increment = settings.revision_increment;
             let revision = first_revision(store.revision(), increment, since_epoch);
             store.take_metadata(Announcements::NAME);
-            store.set_history_limit(settings.max_history_bytes);
+            // Keep the history through the first writes. The leader lowers the limit if it should.
+            store.set_history_limit(settings.max_history_bytes.max(store.history_limit()));
             store.replace_token_key(secrets::token_key());
             match marker {
                 Marker::Restoring => {

@@ -51,10 +51,15 @@ pub enum Entry {
     HistoryLimit(u64),
 }
 
+const _: () = assert!(
+    Command::KINDS < Entry::KINDS_WITH_LIMITS,
+    "servers already report this number, so a new kind of command needs a higher one"
+);
+
 impl Entry {
     /// The number of command kinds that a server reports if it can also decode [`Entry::Large`] and
     /// [`Entry::HistoryLimit`], and knows the random ID of a new cluster.
-    pub(crate) const KINDS_WITH_LIMITS: u32 = Command::KINDS + 1;
+    pub(crate) const KINDS_WITH_LIMITS: u32 = 9;
 
     /// Returns the entry without its caller and its limit.
     pub fn request(&self) -> &Entry {

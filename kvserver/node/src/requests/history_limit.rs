@@ -9,9 +9,10 @@
 
 use crate::replication::Entry;
 use crate::requests::router::Router;
+use crate::requests::store_server::StoreServer;
 use bytesize::ByteSize;
 use kv_cluster::protocol::NodeError;
-use kv_store::{DEFAULT_HISTORY_BYTES, Store};
+use kv_store::{DEFAULT_HISTORY_BYTES, MAX_OPERATIONS, Store};
 use raft::core::{Role, Server};
 use std::rc::Rc;
 use std::time::Duration;
@@ -44,38 +45,47 @@ impl Router {
                 );
             }
 
-            if state.role == Role::Leader
-                && let Some(agreed) = self.agreed_history_limit(limit)
-                && agreed != limit
-            {
-                // If this fails, the next round tries again.
-                let entry = labrpc::encode(&Entry::HistoryLimit(agreed));
-                if server.replica.execute(&entry, self.deadline()).await.is_ok() {
-                    let size = ByteSize(agreed).display().iec();
-                    tracing::info!("the cluster now keeps {size} of history");
-                }
+            if state.role == Role::Leader && self.agreed_history_limit(server).is_some() {
+                self.change_history_limit(server).await;
             }
         }
     }
 
-    /// Returns the limit between the members' settings that is closest to the current one. Returns
-    /// `None` if a member has reported no setting, because it may not know the entry.
-    fn agreed_history_limit(&self, current: u64) -> Option<u64> {
+    /// Proposes the agreed limit. If that fails, the next round tries again.
+    async fn change_history_limit(&self, server: &StoreServer) {
+        // A new leader may not have applied the last change yet.
+        let Ok(()) = server.replica.catch_up(self.deadline()).await else { return };
+        let Some(bytes) = self.agreed_history_limit(server) else { return };
+        let entry = labrpc::encode(&Entry::HistoryLimit(bytes));
+        if server.replica.execute(&entry, self.deadline()).await.is_ok() {
+            tracing::info!("the cluster now keeps {} of history", ByteSize(bytes).display().iec());
+        }
+    }
+
+    /// Returns the limit between the members' settings that is closest to the current one, if it is
+    /// another. Returns `None` if a member has reported no setting, because it may not know the entry.
+    fn agreed_history_limit(&self, server: &StoreServer) -> Option<u64> {
         let mut settings = Vec::new();
         for member in self.engine.raft().members().all() {
             settings.push(self.peers.admission.profiles.history_setting(member)?);
         }
-        Some(current.clamp(*settings.iter().min()?, *settings.iter().max()?))
+        let current = server.with_store(Store::history_limit);
+        let agreed = current.clamp(*settings.iter().min()?, *settings.iter().max()?);
+        (agreed != current).then_some(agreed)
     }
 
-    /// Refuses a new server of an earlier version if it could not follow the cluster's limit.
+    /// Refuses a new server of an earlier version if the log or the snapshot may have what it
+    /// cannot decode.
     pub(super) fn check_new_version(&self, server: Server) -> Result<(), NodeError> {
         let limit = self.store().map(|server| server.with_store(Store::history_limit));
         let has_own_limit = limit.is_ok_and(|bytes| bytes != DEFAULT_HISTORY_BYTES);
-        if has_own_limit && self.peers.admission.profiles.predates_limits(server) {
+        let allows_large_txns = self.engine.capacity.request_limits.max_txn_ops > MAX_OPERATIONS;
+        if (has_own_limit || allows_large_txns)
+            && self.peers.admission.profiles.predates_limits(server)
+        {
             return Err(NodeError::Invalid(format!(
                 "cannot add {server}: it runs an earlier version, which does not support this \
-                 cluster's history.max-size. Upgrade it"
+                 cluster's history.max-size or limits.max-txn-ops. Upgrade it"
             )));
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The size limit for messages in the protocol of servers and `kv`.
 
 use bytesize::ByteSize;
-use kv_cluster::protocol::{HIGHEST_REQUEST_LIMIT, NodeError};
+use kv_cluster::protocol::{MAX_REQUEST_BYTES, NodeError};
 use kv_store::Answer;
 use postcard::experimental::serialized_size;
 use serde::Serialize;
@@ -16,9 +16,10 @@ fn is_limited() -> bool {
     labrpc::incoming().is_some()
 }
 
-/// Whether this many pairs could be more than the client's protocol can carry.
-pub(super) fn may_exceed_message(pairs: u64) -> bool {
-    pairs > (MAX_MESSAGE_BYTES / HIGHEST_REQUEST_LIMIT) as u64 && is_limited()
+/// Whether this many pairs could be more than the client's protocol can carry, given the server's
+/// limit for a request.
+pub(super) fn may_exceed_message(pairs: u64, max_request_bytes: usize) -> bool {
+    pairs > (MAX_MESSAGE_BYTES / max_request_bytes.max(MAX_REQUEST_BYTES)) as u64 && is_limited()
 }
 
 /// Whether the client's protocol can carry this response.

@@ -478,7 +478,8 @@ impl StoreServer {
             _ => None,
         };
         let is_operation = operation.is_some();
-        let may_be_large = |pairs| pairs >= LARGE_RESULT as u64 || may_exceed_message(pairs);
+        let may_be_large =
+            |pairs| pairs >= LARGE_RESULT as u64 || may_exceed_message(pairs, max_bytes);
         let mut memory = match operation {
             Some(operation) if may_be_large(operation.max_pairs()) => {
                 Box::pin(self.reserve_results(operation)).await?

@@ -40,7 +40,7 @@ fn all_bounds() -> [Bounds; 3] {
             always_fits: defaults.max_bytes as u64,
             format: format_size,
         },
-        // Locks need a few operations. The most must fit into the limit for a request's fields.
+        // Locks need a few operations. The most must fit into the limit for a gRPC request's fields.
         Bounds {
             name: TXN_OPS,
             range: 8..=10_240,
@@ -70,9 +70,23 @@ impl Settings {
     }
 
     /// Returns a message for each limit that is out of range, or that this quota cannot hold.
-    pub(super) fn check_limits(&self, quota: Option<u64>) -> Vec<String> {
+    pub(crate) fn check_limits(&self, quota: Option<u64>) -> Vec<String> {
         let quota = quota.unwrap_or(u64::MAX);
         all_bounds().iter().filter_map(|bounds| self.check_bounds(bounds, quota).err()).collect()
+    }
+
+    /// Warns if a few concurrent requests could overrun the history before a watch has read them.
+    pub(super) fn history_warning(&self) -> Option<String> {
+        const MIN_REQUESTS: u64 = 8;
+
+        let needed = self.amount(REQUEST_BYTES).saturating_mul(MIN_REQUESTS);
+        (self.amount(HISTORY_SIZE) < needed).then(|| {
+            format!(
+                "{HISTORY_SIZE} is less than {MIN_REQUESTS} times {REQUEST_BYTES}, so a few large \
+                 writes can cancel a watch that keeps up. Raise it to {}",
+                format_size(needed)
+            )
+        })
     }
 
     fn check_bounds(&self, bounds: &Bounds, quota: u64) -> Result<(), String> {

@@ -96,6 +96,8 @@ impl Settings {
         self.apply_addresses(&mut server, own_entry);
         self.apply_server_options(&mut server);
         errors.extend(self.check_limits(server.memory_quota));
+        warnings.extend(self.history_warning());
+        self.check_hosts(&mut errors, &mut warnings);
         server.member_file_folders = self.member_file_folders(&server);
         match values::find_replaced_server(self.text("cluster.replace"), &nodes) {
             Ok(replaced) => server.replaces = replaced,
@@ -159,6 +161,26 @@ impl Settings {
             servers_file: self.has_identity().then(|| identity.with_file_name("servers")),
             warnings,
         })
+    }
+
+    /// Reports the names in `api.hosts` that no request can have. Earlier versions started with
+    /// them, unless they had to become part of a certificate.
+    fn check_hosts(&self, errors: &mut Vec<String>, warnings: &mut Vec<String>) {
+        let issues_certificate = self.needs_identity() || self.has_identity();
+        for host in values::split_list(self.text("api.hosts")) {
+            if values::is_host(&host) {
+                continue;
+            }
+            let message = format!(
+                "`{}` in api.hosts is not a valid host name. Correct or remove it",
+                host.escape_debug()
+            );
+            if issues_certificate && !host.is_ascii() {
+                errors.push(message);
+            } else {
+                warnings.push(message);
+            }
+        }
     }
 
     /// Returns the address on which this server listens for HTTP, unless it is off.

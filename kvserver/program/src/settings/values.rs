@@ -48,9 +48,16 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
         Kind::Address => is_address(text),
         // These are other servers, and no server listens on port 0.
         Kind::Addresses => {
-            is_list_of(text, |address| port_of(address).is_some_and(|port| port > 0))
+            let addresses = without_ids(text);
+            if is_list_of(&addresses, |address| port_of(address).is_some_and(|port| port > 0)) {
+                return Ok(addresses);
+            }
+            false
         }
-        Kind::Hosts => is_list_of(text, is_host),
+        // The plan reports other mistakes.
+        Kind::Hosts => is_list_of(text, |host| {
+            !host.contains(char::is_whitespace) && !host.contains(['/', '*', '@', '?'])
+        }),
         Kind::AddressOrOff => text == "off" || is_address(text),
         Kind::Duration => {
             let time = parse_duration(text).unwrap_or_default();
@@ -241,6 +248,19 @@ pub(crate) fn split_list(text: &str) -> Vec<String> {
     text.split(',').map(|item| item.trim().to_owned()).filter(|item| !item.is_empty()).collect()
 }
 
+/// Removes the IDs from a list of addresses that is written like `cluster.nodes`.
+fn without_ids(text: &str) -> String {
+    let mut addresses = split_list(text);
+    for address in &mut addresses {
+        if let Some((id, rest)) = address.split_once('=')
+            && trailing_number(id.trim()).is_some()
+        {
+            *address = rest.trim().to_owned();
+        }
+    }
+    addresses.join(",")
+}
+
 /// Returns whether a comma-separated list is not empty, and all of its items are valid.
 fn is_list_of(text: &str, is_valid: fn(&str) -> bool) -> bool {
     let items = split_list(text);
@@ -248,7 +268,7 @@ fn is_list_of(text: &str, is_valid: fn(&str) -> bool) -> bool {
 }
 
 /// Returns whether this is a valid host, optionally with a port.
-fn is_host(text: &str) -> bool {
+pub(super) fn is_host(text: &str) -> bool {
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     bare.parse::<IpAddr>().is_ok() || is_host_name(text) || is_address(text)
 }

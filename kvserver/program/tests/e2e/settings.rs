@@ -256,3 +256,17 @@ fn every_value_that_check_accepts_can_start() {
     assert!(failures.is_empty(), "{} rows failed: {failures:#?}", failures.len());
     assert!(started.len() > SETTINGS.len(), "`check` refuses nearly everything");
 }
+
+#[test]
+fn settings_that_do_not_fit_the_data_are_refused() {
+    let mut cluster = kv_fixture::Cluster::start(1);
+    cluster.stop(1);
+    let name = cluster.settings(1).cluster;
+    for (cluster_name, service, is_accepted) in
+        [(&*name, "store", true), ("other", "store", false), (&*name, "lab", false)]
+    {
+        let mut check = kvserver(&["check", "--cluster-name", cluster_name, "--service", service]);
+        let (code, _, stderr) = output(check.current_dir(cluster.folder()));
+        assert_eq!(code == Some(0), is_accepted, "{cluster_name}, {service}: {stderr}");
+    }
+}

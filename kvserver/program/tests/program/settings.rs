@@ -429,3 +429,14 @@ fn limits_must_be_in_range_and_fit_the_quota() {
         assert!(stderr.contains(expected_error.unwrap_or_default()), "{flag} {value}: {stderr}");
     }
 }
+
+#[test]
+fn settings_with_which_earlier_versions_started_are_accepted() {
+    let folder = temp_dir();
+    let join = "--cluster-join=s2=127.0.0.1:7002,127.0.0.1:7003";
+    let mut check = kvserver(&["check", join, "--api-hosts=.example.com"]);
+    let (code, stdout, stderr) = output(check.current_dir(&folder));
+    assert_eq!(code, Some(0), "{stderr}");
+    assert_eq!(reported_setting(&stdout, "cluster.join")[0], "127.0.0.1:7002,127.0.0.1:7003");
+    assert!(stdout.contains("Warning: `.example.com` in api.hosts"), "{stdout}");
+}
