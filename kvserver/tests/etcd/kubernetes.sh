@@ -77,19 +77,14 @@ cache_fills() {
     k get --raw /metrics | awk '/^apiserver_watch_cache_initializations_total/ { fills += $2; caches += 1 } END { print fills, caches }'
 }
 
-# Updates one object until the history has been overrun, and then restarts the servers. No watch cache may have to be filled again.
+# Updates one key until the history has been overrun, and then restarts the servers. No watch cache may have to be filled again.
+# The updates bypass the API server to be quick: every minute, it asks for the progress of its watches anyway.
 restart_suite() {
-    local n padding before after caches pid
+    local n before after caches pid
     start_api_server || return 1
-    k create configmap loud >/dev/null
-    padding=$(head -c 900000 /dev/zero | tr '\0' x)
+    printf '{"key":"bG91ZA==","value":"%s"}' "$(head -c 1200000 /dev/zero | tr '\0' A)" >"$work/put"
     read -r before caches < <(cache_fills)
-    for n in $(seq 180); do
-        printf '{"data":{"text":"%s%s"}}' "$n" "$padding" >"$work/patch"
-        again curl --silent --fail --insecure --noproxy '*' --request PATCH --header 'Authorization: Bearer token' \
-            --header 'Content-Type: application/merge-patch+json' --data-binary "@$work/patch" \
-            "https://127.0.0.1:$api/api/v1/namespaces/default/configmaps/loud" || return 1
-    done
+    curl --silent --fail --noproxy '*' --data-binary "@$work/put" "127.0.0.1:$((first + 1))/v3/kv/put?[1-180]" >/dev/null || return 1
     for n in 1 2 3; do
         pid=$(cat "$work/$side/s$n.pid")
         kill "$pid"
