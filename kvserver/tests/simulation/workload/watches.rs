@@ -75,8 +75,6 @@ enum State {
     Closed,
     Creating,
     Open,
-    /// The client has asked to cancel it.
-    Cancelling,
 }
 
 /// A stream of etcd's protocol.
@@ -88,6 +86,8 @@ struct WatchStream<'a, 'b> {
     /// The ID and state of each watcher's latest watch.
     watches: Vec<(i64, State)>,
     last_id: i64,
+    /// The watches that the client has asked to cancel. A compaction may end them first.
+    cancelled_ids: Vec<i64>,
 }
 
 impl<'a, 'b> WatchStream<'a, 'b> {
@@ -100,7 +100,15 @@ impl<'a, 'b> WatchStream<'a, 'b> {
         let opening = etcd.client.try_open("etcdserverpb.Watch/Watch", &metadata);
         let stream = timeout(REQUEST_TIMEOUT, opening).await.ok()?.ok()?;
         let watches = vec![(0, State::Closed); watchers.len()];
-        Some(WatchStream { cluster, stream, window_bytes, watchers, watches, last_id: 0 })
+        Some(WatchStream {
+            cluster,
+            stream,
+            window_bytes,
+            watchers,
+            watches,
+            last_id: 0,
+            cancelled_ids: Vec::new(),
+        })
     }
 
     /// Sends random requests and checks the responses, for a few seconds or until the stream ends.
@@ -110,7 +118,7 @@ impl<'a, 'b> WatchStream<'a, 'b> {
             for index in 0..self.watches.len() {
                 match self.watches[index] {
                     (_, State::Closed) if dice.percent(70) => self.create(index, dice.percent(70)),
-                    (_, State::Open) if dice.percent(5) => self.cancel(index),
+                    (id, State::Open) if dice.percent(5) => self.cancel(id),
                     _ => {}
                 }
             }
@@ -197,9 +205,8 @@ impl<'a, 'b> WatchStream<'a, 'b> {
         self.stream.send_message(&etcd::WatchRequest { create_request, ..Default::default() });
     }
 
-    fn cancel(&mut self, index: usize) {
-        let (watch_id, _) = self.watches[index];
-        self.watches[index] = (watch_id, State::Cancelling);
+    fn cancel(&mut self, watch_id: i64) {
+        self.cancelled_ids.push(watch_id);
         let cancel_request = Some(etcd::WatchCancelRequest { watch_id });
         self.stream.send_message(&etcd::WatchRequest { cancel_request, ..Default::default() });
     }
@@ -215,7 +222,7 @@ impl<'a, 'b> WatchStream<'a, 'b> {
         let events: Vec<Event> = response.events.into_iter().map(decode_event).collect();
         let reached = events.last().map_or(revision(&response.header), Event::revision);
         for (watcher, (id, state)) in self.watchers.iter_mut().zip(&mut self.watches) {
-            let is_open = matches!(state, State::Open | State::Cancelling);
+            let is_open = *state == State::Open;
             let is_addressed = if is_broadcast { is_open } else { *id == response.watch_id };
             if !is_addressed {
                 continue;
@@ -229,7 +236,7 @@ impl<'a, 'b> WatchStream<'a, 'b> {
 
             if response.compact_revision > 0 {
                 watcher.skip_to(response.compact_revision)?;
-            } else if response.canceled && *state != State::Cancelling {
+            } else if response.canceled && !self.cancelled_ids.contains(id) {
                 let problem = format!("was cancelled: {:?}", response.cancel_reason);
                 return Err(violation(&problem, "Only its client or a compaction should end it."));
             }
