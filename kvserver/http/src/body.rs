@@ -45,8 +45,7 @@ impl AsRef<[u8]> for Buffer {
 
 pub(crate) fn too_large_error(app: &App) -> ApiError {
     let message = format!(
-        "a key and its value must not exceed {} bytes. Split the value, or raise the servers' \
-         limits.max-request-bytes",
+        "a key and its value must not exceed {} bytes (limits.max-request-bytes). Split the value",
         app.limits.request_bytes
     );
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message)

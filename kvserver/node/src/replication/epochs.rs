@@ -39,7 +39,8 @@ impl Epochs {
         self.announced.send_replace(store.revision());
     }
 
-    /// Announces the store's revision if a compaction to `oldest` would overtake the last one.
+    /// Announces the store's revision if a compaction to `oldest` would overtake the last one. Not
+    /// for a client's compaction: etcd is silent then, and kube-apiserver's tests expect that.
     pub(crate) fn announce_before(&self, oldest: Revision, store: &Store) {
         if oldest > *self.announced.borrow() {
             self.announced.send_replace(store.revision());

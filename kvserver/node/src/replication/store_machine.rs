@@ -259,9 +259,6 @@ impl StoreMachine {
             self.store.execute_with_limits(command, limits.operations, limits.result_bytes)?;
 
         self.epochs.advance(&self.store);
-        if let Command::Compact(oldest) = command {
-            self.epochs.announce_before(*oldest, &self.store);
-        }
 
         if let Command::Grant { lease, .. }
         | Command::GrantNegative { lease, .. }

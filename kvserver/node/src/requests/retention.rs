@@ -87,6 +87,14 @@ impl Timeline {
     }
 }
 
+/// Tells this server's watches their progress, if a compaction to `oldest` would overtake them.
+fn announce_before(server: &StoreServer, oldest: Revision) {
+    server.replica.with_machine(|machine| {
+        let StoreMachine { store, epochs, .. } = &machine.inner;
+        epochs.announce_before(oldest, store);
+    });
+}
+
 impl Router {
     /// Frees the memory of compacted revisions and replaced stores, even if no commands arrive.
     /// Also wakes the remaining watchers whose permissions may have changed.
@@ -140,8 +148,13 @@ impl Router {
             let Ok(server) = self.store() else { continue };
             let is_needed = engine.capacity.is_reached(engine.total_bytes())
                 && server.with_store(Store::can_compact_deletions);
-            if is_needed && engine.raft().state().role == Role::Leader {
-                let revision = server.with_store(Store::compacted) + 1;
+            if !is_needed {
+                continue;
+            }
+
+            let revision = server.with_store(Store::compacted) + 1;
+            announce_before(server, revision);
+            if engine.raft().state().role == Role::Leader {
                 // If this fails, the next round tries again.
                 let _ = server.command(&Caller::Server, Command::Compact(revision)).await;
             }
@@ -159,12 +172,9 @@ impl Router {
             let now = self.host.now();
 
             // Every server tells its own watches, well before the leader compacts.
-            server.replica.with_machine(|machine| {
-                let StoreMachine { store, epochs, .. } = &machine.inner;
-                if let Some(oldest) = early_warning.cutoff(now, store) {
-                    epochs.announce_before(oldest, store);
-                }
-            });
+            if let Some(oldest) = server.with_store(|store| early_warning.cutoff(now, store)) {
+                announce_before(server, oldest);
+            }
 
             if let Some(revision) = server.with_store(|store| retention.cutoff(now, store))
                 && revision > server.with_store(Store::compacted)
