@@ -1,9 +1,9 @@
 //! `cargo labs hunt`: plants a small bug in a copy of the student's code.
 //!
 //! A suitable bug is neither too easy nor too hard to find: some of the part's tests fail, but no
-//! more than half. It violates a rule or a test expectation rather than causing a panic, the
-//! debugger shows the failure within a limited number of steps, and the compiler emits no new
-//! warnings.
+//! more than half if the part has such a bug. It violates a rule or a test expectation rather than
+//! causing a panic, the debugger shows the failure within a limited number of steps, and the
+//! compiler emits no new warnings.
 
 use crate::changed::{MutatedProgram, UNCHANGED, rust_part, with_change};
 use crate::cli::HuntArguments;
@@ -43,6 +43,14 @@ pub struct PlantedBug {
     /// The number of debugger steps in the shortest failing run. `None` if the debugger cannot show
     /// any of these runs.
     pub step_count: Option<usize>,
+}
+
+/// Whether a change can be planted.
+enum Evaluation {
+    Suitable(Box<PlantedBug>),
+    /// More tests fail than are allowed.
+    TooEasy,
+    Unsuitable,
 }
 
 /// Runs the command.
@@ -125,7 +133,10 @@ fn measure(generator: &mut QuestionGenerator, count: usize) -> Result<ExitCode, 
         if remaining == 0 {
             break;
         }
-        let Some(bug) = generator.evaluate(number)? else { continue };
+        let Evaluation::Suitable(bug) = generator.evaluate(number, generator.count_tests() / 2)?
+        else {
+            continue;
+        };
         let line = json!({
             "change": describe_change(&bug.change, &generator.program().sources),
             "noticed_by": bug.failing_tests,
@@ -180,10 +191,20 @@ impl QuestionGenerator {
     /// Returns an error if the unchanged code fails a test, a program cannot be started, or no
     /// change is suitable.
     pub fn find_bug(&mut self, workspace: &Workspace) -> Result<PlantedBug, CliError> {
-        for number in self.candidates()?.into_iter().take(MAX_CHANGES) {
-            let Some(planted_bug) = self.evaluate(number)? else { continue };
-            if compiles_without_warnings(workspace, &planted_bug.change, &self.program)? {
-                return Ok(planted_bug);
+        let mut candidates = self.candidates()?;
+        candidates.truncate(MAX_CHANGES);
+        // If all of a part's tests run the same few lines, any bug in them fails most of the tests.
+        for max_failures in [self.count_tests() / 2, self.count_tests()] {
+            for number in std::mem::take(&mut candidates) {
+                match self.evaluate(number, max_failures)? {
+                    Evaluation::Suitable(bug) => {
+                        if compiles_without_warnings(workspace, &bug.change, &self.program)? {
+                            return Ok(*bug);
+                        }
+                    }
+                    Evaluation::TooEasy => candidates.push(number),
+                    Evaluation::Unsuitable => {}
+                }
             }
         }
         Err(CliError::failed("cannot plant a bug: no small change to this code is suitable"))
@@ -212,18 +233,21 @@ impl QuestionGenerator {
         Ok(numbers)
     }
 
-    /// Evaluates this change as a bug. Returns `None` if it is too easy or too hard to find.
-    fn evaluate(&self, number: usize) -> Result<Option<PlantedBug>, CliError> {
+    /// Evaluates this change as a bug.
+    fn evaluate(&self, number: usize, max_failures: usize) -> Result<Evaluation, CliError> {
         let test_count = self.count_tests();
         let lines =
-            self.run_all_tests(number, |lines| !is_suitable(&failed_runs(lines), test_count))?;
+            self.run_all_tests(number, |lines| !is_suitable(&failed_runs(lines), max_failures))?;
         let mut failed = failed_runs(&lines);
+        if failed.len() > max_failures {
+            return Ok(Evaluation::TooEasy);
+        }
         // A run that does not finish cannot be shown in the debugger.
         if failed.is_empty()
-            || !is_suitable(&failed, test_count)
+            || !is_suitable(&failed, max_failures)
             || self.unfinished_test(&lines).is_some()
         {
-            return Ok(None);
+            return Ok(Evaluation::Unsuitable);
         }
         let failing_tests = failed.iter().map(|line| line.scenario.clone()).collect();
 
@@ -231,16 +255,16 @@ impl QuestionGenerator {
         failed.sort_by_key(|line| line.events);
         let steps = failed.iter().find_map(|line| self.count_steps(number, line));
         if steps.is_some_and(|steps| steps > MAX_STEPS) {
-            return Ok(None);
+            return Ok(Evaluation::Unsuitable);
         }
         let broken_checks = failed.iter().filter_map(|line| broken_check(line)).collect();
-        Ok(Some(PlantedBug {
+        Ok(Evaluation::Suitable(Box::new(PlantedBug {
             change: self.change(number).clone(),
             failing_tests,
             test_count,
             broken_checks,
             step_count: steps,
-        }))
+        })))
     }
 
     /// Returns the number of steps that the debugger shows for this run.
@@ -260,10 +284,10 @@ fn failed_runs(lines: &[RunLine]) -> Vec<&RunLine> {
     lines.iter().filter(|line| line.verdict != RunVerdict::Pass).collect()
 }
 
-/// Whether at most half of the tests fail, and each because of a rule or an expectation. A test
+/// Whether at most this many tests fail, and each because of a rule or an expectation. A test
 /// stops at its first failure, so none is counted twice.
-fn is_suitable(failed: &[&RunLine], test_count: usize) -> bool {
-    failed.len() * 2 <= test_count && failed.iter().all(|line| broken_check(line).is_some())
+fn is_suitable(failed: &[&RunLine], max_failures: usize) -> bool {
+    failed.len() <= max_failures && failed.iter().all(|line| broken_check(line).is_some())
 }
 
 /// Returns the rule or test expectation that this run breaks. Returns `None` if the code panicked
