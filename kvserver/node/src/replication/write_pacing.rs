@@ -107,3 +107,59 @@ impl WritePacing {
         }
     }
 }
+
+/// The simulation cannot show a starved watch, because its servers' work takes no time.
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::future::join_all;
+    use labrpc::real::{HostOptions, RealHost};
+    use raft::core::Server;
+
+    const WRITERS: usize = 64;
+    const CHUNKS_PER_BATCH: usize = 16;
+
+    /// Returns how many chunks a watch with this lag sends while writes of one chunk each wait. It
+    /// reports its lag with every batch if `keeps_reading` is set, and otherwise only once.
+    fn chunks_during_writes(lag: usize, keeps_reading: bool) -> usize {
+        kv_fixture::block_on(async move {
+            let host = RealHost::without_disk(Server(1).into(), 1, HostOptions::default(), false);
+            let host = host.expect("the system has random numbers");
+            let pacer = Pacer::start(host.clone());
+            let pacing = WritePacing::new(host.clone());
+            pacing.report_lag(lag);
+            host.sleep_until(host.now() + REPORT_LIFETIME).await;
+
+            let chunks = Cell::new(0);
+            let watch = async {
+                loop {
+                    pacer.next_turn().await;
+                    chunks.set(chunks.get() + 1);
+                    if keeps_reading && chunks.get() % CHUNKS_PER_BATCH == 0 {
+                        pacing.report_lag(lag);
+                    }
+                }
+            };
+            let write = |_| pacing.wait(&pacer, BYTES_PER_TURN, Duration::from_secs(60));
+            tokio::select! {
+                _ = join_all((0..WRITERS).map(write)) => chunks.get(),
+                never = watch => never,
+            }
+        })
+    }
+
+    #[test]
+    fn a_watch_outpaces_the_writers_the_more_it_lags() {
+        assert_eq!(chunks_during_writes(0, true), 0);
+        for lag in [1, 4, EPOCH_COUNT - 1] {
+            let chunks = chunks_during_writes(lag, true);
+            assert!(chunks + 1 >= WRITERS << lag, "{chunks} chunks with a lag of {lag}");
+        }
+    }
+
+    #[test]
+    fn writes_stop_waiting_for_a_watch_that_does_not_report_again() {
+        let chunks = chunks_during_writes(EPOCH_COUNT - 1, false);
+        assert!(chunks as u64 <= TURNS_PER_REPORT + 1, "{chunks} chunks");
+    }
+}

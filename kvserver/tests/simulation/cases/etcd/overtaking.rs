@@ -8,7 +8,6 @@ use kv_node::Settings;
 use kv_node::etcd::messages::{WatchCreateRequest, WatchResponse};
 use kv_store::{Keys, Revision};
 use labrpc::context;
-use labrpc_sim::Link;
 use scenario::Scenario;
 use std::cell::Cell;
 use std::time::Duration;
@@ -17,7 +16,6 @@ use tokio::time::sleep;
 pub(super) const CASES: &[Scenario] = &[
     case!(1, a_quiet_watch_is_told_its_progress_before_each_kind_of_compaction),
     case!(1, a_quiet_native_watch_is_told_its_progress_too),
-    case!(1, many_large_writes_do_not_starve_a_watch),
     case!(1, a_watch_that_is_not_read_is_cancelled_and_delays_no_write),
 ];
 
@@ -100,38 +98,6 @@ async fn a_quiet_native_watch_is_told_its_progress_too(servers: &Servers) {
         }
     };
     join(poll, write).await;
-}
-
-/// Nothing takes time here, so only the order in which the server runs its tasks counts.
-async fn many_large_writes_do_not_starve_a_watch(servers: &Servers) {
-    const WRITERS: usize = 64;
-    const WRITES: usize = 8;
-    servers.disable_judge();
-    let client = start(servers, |settings| {
-        settings.max_history_bytes = 16 << 20;
-        settings.segment_bytes = 8 << 20;
-        settings.fsync = false;
-    })
-    .await;
-    let mut stream = watch(&client, key("large")).await;
-    let writers = join_all((0..WRITERS).map(|_| servers.etcd(1))).await;
-    servers.world.sim.links(&Link::reliable().with_fixed_delay(0));
-
-    let write = async |writer| {
-        for _ in 0..WRITES {
-            put(writer, "large", vec![0; 100_000]).await;
-        }
-    };
-    let read = async {
-        let mut count = 0;
-        while count < WRITERS * WRITES {
-            let response = next(&mut stream).await;
-            assert!(!response.canceled, "cancelled after {count} events");
-            count += response.events.len();
-        }
-    };
-    join(join_all(writers.iter().map(write)), read).await;
-    assert!(!can_resume(servers, 1).await, "nothing was compacted");
 }
 
 async fn a_watch_that_is_not_read_is_cancelled_and_delays_no_write(servers: &Servers) {
