@@ -130,12 +130,12 @@ mod tests {
             pacing.report_lag(lag);
             host.sleep_until(host.now() + REPORT_LIFETIME).await;
 
-            let chunks = Cell::new(0);
+            let chunks = Cell::new(0_usize);
             let watch = async {
                 loop {
                     pacer.next_turn().await;
                     chunks.set(chunks.get() + 1);
-                    if keeps_reading && chunks.get() % CHUNKS_PER_BATCH == 0 {
+                    if keeps_reading && chunks.get().is_multiple_of(CHUNKS_PER_BATCH) {
                         pacing.report_lag(lag);
                     }
                 }
