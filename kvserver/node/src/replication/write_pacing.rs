@@ -122,7 +122,7 @@ mod tests {
     /// Returns how many chunks a watch with this lag sends while writes of one chunk each wait. It
     /// reports its lag with every batch if `keeps_reading` is set, and otherwise only once.
     fn chunks_during_writes(lag: usize, keeps_reading: bool) -> usize {
-        kv_fixture::block_on(async move {
+        let run = labrpc::real::run(async move {
             let host = RealHost::without_disk(Server(1).into(), 1, HostOptions::default(), false);
             let host = host.expect("the system has random numbers");
             let pacer = Pacer::start(host.clone());
@@ -145,7 +145,8 @@ mod tests {
                 _ = join_all((0..WRITERS).map(write)) => chunks.get(),
                 never = watch => never,
             }
-        })
+        });
+        run.expect("the runtime starts")
     }
 
     #[test]
