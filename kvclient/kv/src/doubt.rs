@@ -1,5 +1,5 @@
 //! Remembers whether any attempt of an administrative command may have taken effect. The error of
-//! the last attempt says nothing about the earlier ones.
+//! the last attempt does not cover the earlier ones.
 
 use crate::Failure;
 use kv_cluster::NodeClient;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Whether the reader of standard output has closed it.
 static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
-/// Like `eprintln!`, which panics if nobody reads standard error or its disk is full.
+/// Like `eprintln!`, but does not panic if standard error is closed or its disk is full.
 macro_rules! note {
     ($($arguments:tt)*) => {{
         use std::io::Write as _;

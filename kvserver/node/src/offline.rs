@@ -58,7 +58,7 @@ pub fn create_cluster_early(settings: &Settings) -> Result<(), StartError> {
 /// Whether the data directory has a record of other servers. A damaged file counts as one.
 pub fn knows_other_servers(settings: &Settings) -> bool {
     let dir = DataDir::real(&settings.data);
-    // A server that has always been alone has stored its own address, and nobody's disk.
+    // A server that has always been alone has stored its own address, but no other disk's ID.
     [(ADDRESSES_FILE, 1), (disks::FILE, 0)].into_iter().any(|(name, lines_if_alone)| {
         match dir.read_lines(name) {
             Ok(text) => text.is_some_and(|text| text.trim().lines().count() != lines_if_alone),

@@ -1,4 +1,4 @@
-//! A watch that nothing may cancel, because it reads all the time and nobody compacts. It behaves
+//! A watch that must never end, because it reads all the time and no client compacts. It behaves
 //! like kube-apiserver's: it requires a leader, asks for progress, and resumes after an error.
 
 use super::api::{Etcd, key_range, revision};
