@@ -101,6 +101,29 @@ fn kinds_agree_with_their_formulas_on_random_traces() {
 }
 
 #[test]
+fn pattern_matches_lists_and_maps_as_debug_prints_them() {
+    let map = std::collections::BTreeMap::from([("a", vec![1.5]), ("b", Vec::new())]);
+    let cases = [
+        (format!("{:?}", [1, 2]), json!([1, 2])),
+        (format!("{:?}", [2, 1]), json!([2, 1])),
+        (format!("{:?}", [[true], [false]]), json!([[true], [false]])),
+        (format!("{:?}", ["a\"", "b"]), json!(["a\"", "b"])),
+        (format!("{SERVERS:?}"), json!(["s1", "s2"])),
+        (format!("{map:?}"), json!(map)),
+        (format!("{:?}", None::<u8>), Value::Null),
+    ];
+    let mut records = Vec::new();
+    for (printed, _) in &cases {
+        push(&mut records, "s1", logged("a", "field", json!(printed)), None);
+    }
+    let trace = Trace::new(&records, &SERVERS);
+    for (printed, value) in cases {
+        let rule = Rule::named("", "").never_both(event("a").with("field", value), "b");
+        assert_eq!(rule.judge(&trace).ok(), Some(1), "{printed}");
+    }
+}
+
+#[test]
 fn values_that_print_alike_are_equal() {
     let groups = [
         vec![json!(u128::MAX.to_string()), json!(format!("\"{}\"", u128::MAX))],

@@ -53,6 +53,9 @@ pub struct CheckArguments {
     /// Number of seeds that the solution must pass at every step.
     #[arg(long, value_name = "N", value_parser = parse_seed_count, default_value = "3")]
     pub seeds: NonZeroU64,
+    /// Check only this part of the guided starter, such as one that you have added.
+    #[arg(long, value_name = "PART", conflicts_with = "style")]
+    pub part: Option<String>,
 }
 
 /// The Raft that a starter teaches.

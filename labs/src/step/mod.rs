@@ -274,7 +274,7 @@ fn server_names(count: u8) -> String {
 pub fn suitable_configurations(course: &Course) -> Vec<&'static str> {
     // Later configurations would call functions that the student has not reached yet.
     let last = match course.current().map(|part| part.lab.as_str()) {
-        Some("lab0a" | "lab0b" | "lab1" | "lab2a") => ELECTIONS,
+        Some("lab0a" | "lab0b" | "lab1" | "locks" | "lab2a") => ELECTIONS,
         Some("lab2b") => LOGS,
         Some("lab4a") => MEMBERSHIP,
         Some("lab4b") => NO_JOINT,

@@ -1,7 +1,7 @@
 //! Selects the events that a rule is about.
 
 use crate::trace::{Event, Trace, Violation};
-use crate::values::canonical;
+use crate::values::prints_like;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ impl Pattern {
             // Read every field even after a mismatch, so that a missing one is always reported.
             let mut matches = true;
             for (field, value) in &self.fields {
-                if event.text(field)? != canonical(value) {
+                if !prints_like(&event.text(field)?, value) {
                     matches = false;
                 }
             }

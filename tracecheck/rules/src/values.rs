@@ -27,6 +27,36 @@ pub(crate) fn canonical(value: &Value) -> String {
     if value.is_f64() || format!("{float:?}") == text { float.to_string() } else { text }
 }
 
+/// Returns whether a field with this [`canonical`] text has this value. `tracing` records lists and
+/// maps only as `Debug` prints them, in which strings have quotes, but names such as `s1` do not.
+pub(crate) fn prints_like(text: &str, value: &Value) -> bool {
+    if text == canonical(value) {
+        return true;
+    }
+    let quoted = |item: &str| format!("{item:?}");
+    !value.is_string() && (text == debug(value, &quoted) || text == debug(value, &str::to_owned))
+}
+
+/// Prints a value as `Debug` would print the Rust value that it was converted from.
+fn debug(value: &Value, print_string: &dyn Fn(&str) -> String) -> String {
+    match value {
+        Value::Null => "None".to_owned(),
+        Value::String(text) => print_string(text),
+        Value::Array(items) => {
+            let items = Vec::from_iter(items.iter().map(|item| debug(item, print_string)));
+            format!("[{}]", items.join(", "))
+        }
+        Value::Object(entries) => {
+            let mut printed = Vec::new();
+            for (key, item) in entries {
+                printed.push(format!("{}: {}", print_string(key), debug(item, print_string)));
+            }
+            format!("{{{}}}", printed.join(", "))
+        }
+        Value::Bool(_) | Value::Number(_) => value.to_string(),
+    }
+}
+
 /// Converts a value, or one that prints alike.
 pub(crate) fn read<T: DeserializeOwned>(value: &Value) -> serde_json::Result<T> {
     let plain = match value.as_str() {

@@ -5,7 +5,7 @@ use crate::network::{Device, SimNetwork};
 use adversary::{Adversary, FaultModel, Target};
 use labrpc::schema::{self, Event, KitEvent, Server};
 use labrpc::{Handler, LocalBoxFuture, Packet, decode, encode};
-use labrpc_sim::Sim;
+use labrpc_sim::{Sim, Stream};
 use protocol::{History, Model, Node, Violation};
 use scenario::{ScenarioResult, unmet};
 use serde::Serialize;
@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 use tarpc::ServerError;
@@ -68,6 +69,7 @@ pub struct Cluster {
     /// The number of clients so far.
     client_count: Rc<Cell<u32>>,
     additions: Rc<Additions>,
+    dice: Rc<RefCell<Stream>>,
 }
 
 /// Starts and restarts nodes. The test and the adversary each have a clone.
@@ -174,7 +176,9 @@ impl Cluster {
             sim.keep_order();
         }
 
-        let cluster = Cluster { adversary, sim, launcher, client_count: Rc::default(), additions };
+        let dice = Rc::new(RefCell::new(sim.stream("story")));
+        let client_count = Rc::default();
+        let cluster = Cluster { adversary, sim, launcher, client_count, additions, dice };
         for server in cluster.servers() {
             cluster.launcher.start(server);
         }
@@ -184,6 +188,11 @@ impl Cluster {
     /// Returns all servers, starting with s1.
     pub fn servers(&self) -> Vec<Server> {
         (1..=self.launcher.servers).map(Server).collect()
+    }
+
+    /// Returns a random number for the story. It depends only on the seed and on the earlier calls.
+    pub fn random(&self, range: RangeInclusive<u64>) -> u64 {
+        self.dice.borrow_mut().draw(range)
     }
 
     /// Starts a server again, with its disk. Does nothing if it is running or gone for good.

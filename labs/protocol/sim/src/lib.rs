@@ -13,6 +13,7 @@ mod verdicts;
 
 pub use apart::{Procedure, offer};
 pub use cluster::Cluster;
+pub use labrpc::schema::{Event as RecordedEvent, Record, Stamp};
 pub use labrpc_sim::{Handling, Latch, Link, Message, Sim};
 pub use protocol::{Event, Pattern, Rule, RuleBuilder, Trace, Violation, event};
 pub use protocol::{History, Model, Outcome, linearizable};

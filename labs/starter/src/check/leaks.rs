@@ -113,6 +113,13 @@ fn secret_lines(course: &Files) -> anyhow::Result<BTreeMap<String, String>> {
         }
     }
 
+    // Every project begins as a copy of the template, which students have too.
+    for template in labs::new::files("").values() {
+        for line in long_lines(&String::from_utf8_lossy(template)) {
+            secrets.remove(&line);
+        }
+    }
+
     // The solution in Python.
     let solution = text(course, student_files::PYTHON_CORE);
     for region in crate::python::regions(&solution)? {

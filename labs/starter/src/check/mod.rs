@@ -43,6 +43,10 @@ pub fn main(arguments: &CheckArguments) -> Result<ExitCode, CliError> {
     let mut tree = Tree::open(&course, &all_parts, raft)?;
     let mut list = all_parts.clone();
     list.parts.retain(|part| raft.has_part(&part.lab));
+    if let Some(name) = &arguments.part {
+        list.position(name).map_err(CliError::usage)?;
+        list.parts.retain(|part| part.lab == *name);
+    }
 
     let seeds = arguments.seeds.get();
     match arguments.style {

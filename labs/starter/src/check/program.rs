@@ -20,17 +20,32 @@ const STUBS_VAR: &str = "RAFTLAB_STUBS";
 /// Environment variable that lists the parts whose functions do nothing, as if a student had
 /// deleted the stub's line and returned anything that compiles.
 const DO_NOTHING_VAR: &str = "RAFTLAB_NOTHING";
-/// Creates a value of any type that students' functions return: zero, false, an empty string, the
-/// first variant.
-const ZERO_VALUE: &str =
-    "labrpc::decode(&[0; 64]).expect(\"zeros are a value of every type here\")";
+/// Lets `(&&&Zero::<T>(PhantomData)).value()` create a value of any type that can be decoded: zero,
+/// false, an empty string, the first variant. A `Result` is `Ok`. Other types give `None`, because
+/// Rust tries the implementation with the most references first.
+const ZERO_VALUES: &str = r#"
+    struct Zero<T>(std::marker::PhantomData<T>);
+    fn zero<T: serde::de::DeserializeOwned>() -> T {
+        labrpc::decode(&[0; 64]).expect("zeros are not a value of this type")
+    }
+    trait Value<T> { fn value(&self) -> Option<T>; }
+    impl<T: serde::de::DeserializeOwned, E> Value<std::result::Result<T, E>>
+        for &&Zero<std::result::Result<T, E>> {
+        fn value(&self) -> Option<std::result::Result<T, E>> { Some(Ok(zero())) }
+    }
+    impl<T: serde::de::DeserializeOwned> Value<T> for &Zero<T> {
+        fn value(&self) -> Option<T> { Some(zero()) }
+    }
+    impl<T> Value<T> for Zero<T> { fn value(&self) -> Option<T> { None } }
+"#;
 
 /// The behaviour of the functions of unsolved parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum UnsolvedVariant {
     /// They fail with their one-line message.
     Stubs,
-    /// They do nothing and return a zero value.
+    /// They do nothing and return a zero value. Those whose result has none, such as constructors,
+    /// stay stubs.
     DoNothing,
 }
 
@@ -43,9 +58,15 @@ pub(super) struct Program {
 /// Returns the region's body in this program.
 pub(super) fn body(region: &Region, solution: &str) -> String {
     let noop_body = match region.output.as_deref() {
-        None => "return".to_owned(),
-        Some(output) if output.starts_with("Result<") => format!("return Ok({ZERO_VALUE})"),
-        Some(_) => format!("return {ZERO_VALUE}"),
+        None => "return;".to_owned(),
+        // These types cannot be named in an expression.
+        Some(output) if output == "!" || output.contains("impl ") => String::new(),
+        Some(output) => format!(
+            "{ZERO_VALUES}
+            if let Some(value) = (&&&Zero::<{output}>(std::marker::PhantomData)).value() {{
+                return value;
+            }}"
+        ),
     };
     let lab = &region.lab;
     let stub = regions::stub(region);
@@ -57,8 +78,8 @@ pub(super) fn body(region: &Region, solution: &str) -> String {
         let lists = |name| std::env::var(name).is_ok_and(|parts| parts.split(',').any(|part| part == {lab:?}));
         if lists({STUBS_VAR:?}) {{ 1 }} else if lists({DO_NOTHING_VAR:?}) {{ 2 }} else {{ 3 }}
     }});
-    if *CHOICE == 1 {stub}
-    if *CHOICE == 2 {{ {noop_body}; }}
+    if *CHOICE == 2 {{ {noop_body} }}
+    if *CHOICE != 3 {stub}
     {solution}
 }}"#
     )
