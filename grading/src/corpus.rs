@@ -6,7 +6,7 @@
 //! Reading the corpus verifies that every edit applies to the workspace and every expected rule
 //! exists.
 
-use crate::edit::{Change, Edit, Sources};
+use crate::edit::{self, Change, Edit, Sources};
 use anyhow::{Context, anyhow, bail};
 use labs::error::CliError;
 use labs::files::Files;
@@ -131,7 +131,8 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     let parts = parts_of_functions(files, &student_files);
 
     let mut mutants: BTreeMap<u32, Mutant> = BTreeMap::new();
-    for Entry { id, path, content: mutant } in read::<Mutant>(files, MUTANTS_DIR)? {
+    for Entry { id, path, content: mut mutant } in read::<Mutant>(files, MUTANTS_DIR)? {
+        edit::assign(&mut mutant.edits, &mutant.package);
         let file_error = |error| invalid_file_error(path, error);
         let number = number(&id)
             .context(
@@ -228,7 +229,8 @@ pub fn variants_in(files: &Files, mode: RaftMode) -> Result<Vec<Variant>, CliErr
         if let Some(name) = variant.fails.iter().find(|name| !tests.contains(name)) {
             return Err(file_error(anyhow!("in `fails`: {}", suggest::unknown_test(name, &tests))));
         }
-        let edits = all_edits(id, &entries, &thesis, &mut BTreeSet::new()).map_err(file_error)?;
+        let mut edits = all_edits(id, &entries, &thesis, &mut BTreeSet::new()).map_err(file_error)?;
+        edit::assign(&mut edits, &variant.package);
         edited_files(&edits, &sources).map_err(file_error)?;
         variants.push(Variant { id: id.clone(), edits, ..variant.clone() });
     }
@@ -247,7 +249,7 @@ pub fn convert(files: &mut Files, mode: RaftMode) -> Result<Vec<Edit>, CliError>
     for (path, bytes) in original {
         if path.starts_with("raft/src/core/") && files.get(&path) != Some(&bytes) {
             let new = String::from_utf8_lossy(&bytes).into_owned();
-            edits.push(Edit { item: path, old: String::new(), new });
+            edits.push(Edit { item: path, new, ..Edit::default() });
         }
     }
     Ok(edits)
@@ -430,13 +432,16 @@ pub fn scenarios(files: &Files, package: &str) -> BTreeSet<String> {
         files.range(folder.clone()..).take_while(|(path, _)| path.starts_with(&folder))
     {
         let text = String::from_utf8_lossy(bytes);
-        names.extend(text.split('"').filter(|piece| is_scenario_name(piece)).map(str::to_owned));
+        let pieces = text.split('"').filter(|piece| is_scenario_name(piece, is_project));
+        names.extend(pieces.map(str::to_owned));
     }
     names
 }
 
-fn is_scenario_name(text: &str) -> bool {
-    text.starts_with("lab")
+/// A project's parts can have any name, so its tests are recognized by their number.
+fn is_scenario_name(text: &str, is_in_project: bool) -> bool {
+    let is_number = |word: &str| word.parse::<u32>().is_ok();
+    (text.starts_with("lab") || (is_in_project && text.split('_').skip(1).any(is_number)))
         && text.contains('_')
         && text.chars().all(|ch| ch.is_ascii_alphanumeric() || ch == '_')
 }

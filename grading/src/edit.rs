@@ -11,6 +11,7 @@ use anyhow::{Context, anyhow, bail};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
+use labs::student_files::project_of_file;
 use labs::suggest;
 use mutator::tree::{BuildOutcome, Tree};
 use proc_macro2::{LexError, TokenStream, TokenTree};
@@ -22,7 +23,7 @@ use syn::spanned::Spanned;
 use syn::{Ident, ImplItem, Item, ItemImpl, ItemMod, ItemTrait, TraitItem, Type};
 
 /// One edit.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Edit {
     /// What to change: a function (`Core::on_vote`, `main`), a type (`Core`), a constant, or the
@@ -34,6 +35,17 @@ pub struct Edit {
     pub old: String,
     /// The replacement.
     pub new: String,
+    /// The package whose tests it is for, if any. It then ignores the other projects, whose authors
+    /// choose their names freely.
+    #[serde(skip)]
+    pub package: Option<String>,
+}
+
+/// Assigns these edits to a package.
+pub(crate) fn assign(edits: &mut [Edit], package: &str) {
+    for edit in edits {
+        edit.package = Some(package.to_owned());
+    }
 }
 
 /// A hand-written mutant or variant.
@@ -154,7 +166,7 @@ impl<'a> Sources<'a> {
     /// files already `edited`.
     fn apply_one(
         &self,
-        Edit { item, old, new }: &Edit,
+        Edit { item, old, new, package }: &Edit,
         edited: &BTreeMap<String, String>,
     ) -> anyhow::Result<(String, String)> {
         if old.is_empty() && self.by_path.contains_key(item.as_str()) {
@@ -176,6 +188,11 @@ impl<'a> Sources<'a> {
         let mut files = BTreeSet::new();
         let mut occurrences = Vec::new();
         for Definition { path, text, range } in self.definitions(item, edited)? {
+            if let (Some(project), Some(package)) = (project_of_file(path), package)
+                && project != package
+            {
+                continue;
+            }
             files.insert(path);
             for offsets in fragment.find(&text[range.clone()]) {
                 let bytes = range.start + offsets.start..range.start + offsets.end;

@@ -32,7 +32,7 @@ fn files(sources: &[(&str, &str)]) -> Files {
 }
 
 fn edit(item: &str, old: &str, new: &str) -> Edit {
-    Edit { item: item.to_owned(), old: old.to_owned(), new: new.to_owned() }
+    Edit { item: item.to_owned(), old: old.to_owned(), new: new.to_owned(), package: None }
 }
 
 /// Returns `CORE` after the edit.
@@ -94,6 +94,15 @@ fn an_edit_finds_its_function_in_any_file() {
         result.is_err_and(|error| format!("{error:#}").contains("has this name")),
         "tests are not edited"
     );
+}
+
+#[test]
+fn an_edit_ignores_the_projects_of_other_packages() {
+    let paths = ["labs/projects/one/src/lib.rs", "labs/projects/two/src/lib.rs"];
+    let workspace = files(&paths.map(|path| (path, CORE)));
+    let edit = Edit { package: Some("two".to_owned()), ..edit("Core::on_vote", "free &&", "") };
+    let texts = edit::apply(&[edit], &workspace).expect("the edit applies");
+    assert!(texts.keys().eq([paths[1]]), "{texts:?}");
 }
 
 #[test]

@@ -34,7 +34,7 @@ fn files() -> Files {
 }
 
 fn edit() -> Edit {
-    Edit { item: "vote".to_owned(), old: "yes".to_owned(), new: "no".to_owned() }
+    Edit { item: "vote".to_owned(), old: "yes".to_owned(), new: "no".to_owned(), package: None }
 }
 
 fn mutant(id: &str, expect: &[&str]) -> Mutant {

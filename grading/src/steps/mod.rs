@@ -116,6 +116,7 @@ pub fn delay_stops(files: &mut Files) -> Result<(), CliError> {
         item: "judged_boxed".to_owned(),
         old: old.to_owned(),
         new: new.to_owned(),
+        package: None,
     };
     let edits = [
         edit("let shared_header", "let mut stop_ns = u64::MAX; let shared_header"),

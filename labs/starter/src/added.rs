@@ -121,7 +121,10 @@ fn package_with_tests<'a>(files: &'a Files, lab: &str) -> Option<&'a str> {
 /// Returns a list item that names a part's files.
 fn list_files(part: &Part, solved: bool) -> String {
     let files: Vec<String> = part.files.iter().map(|file| format!("`{file}`")).collect();
-    let number = part.lab.strip_prefix("lab").unwrap_or(&part.lab).to_uppercase();
+    let name = match part.lab.strip_prefix("lab") {
+        Some(number) => number.to_uppercase(),
+        None => format!("`{}`", part.lab),
+    };
     let solved = if solved { " (solution included)" } else { "" };
-    format!("- Lab {number}{solved}: {}", files.join(", "))
+    format!("- Lab {name}{solved}: {}", files.join(", "))
 }
