@@ -229,7 +229,8 @@ pub fn variants_in(files: &Files, mode: RaftMode) -> Result<Vec<Variant>, CliErr
         if let Some(name) = variant.fails.iter().find(|name| !tests.contains(name)) {
             return Err(file_error(anyhow!("in `fails`: {}", suggest::unknown_test(name, &tests))));
         }
-        let mut edits = all_edits(id, &entries, &thesis, &mut BTreeSet::new()).map_err(file_error)?;
+        let mut edits =
+            all_edits(id, &entries, &thesis, &mut BTreeSet::new()).map_err(file_error)?;
         edit::assign(&mut edits, &variant.package);
         edited_files(&edits, &sources).map_err(file_error)?;
         variants.push(Variant { id: id.clone(), edits, ..variant.clone() });

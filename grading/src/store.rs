@@ -44,7 +44,9 @@ pub struct StoreMutant {
 pub fn read(files: &Files) -> Result<Vec<StoreMutant>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut mutants = Vec::new();
-    for corpus::Entry { id, path, content: mut mutant } in corpus::read::<StoreMutant>(files, FOLDER)? {
+    for corpus::Entry { id, path, content: mut mutant } in
+        corpus::read::<StoreMutant>(files, FOLDER)?
+    {
         edit::assign(&mut mutant.edits, STORE_PACKAGE);
         if let Err(error) = corpus::edited_files(&mutant.edits, &sources) {
             return Err(corpus::invalid_file_error(path, error));

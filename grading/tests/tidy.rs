@@ -390,7 +390,7 @@ fn all_commands_share_dependency_builds_in_every_starter() -> anyhow::Result<()>
 
             let mut all = vec!["--workspace"];
             let mut packages = SELECTED_PACKAGES.to_vec();
-            packages.retain(|package| course.is_none() || !package.starts_with("lab0"));
+            packages.retain(|package| course.is_none() || !PROJECTS.contains(package));
             // With Python, these two are built only for the tests of `raft`, which enable it.
             if style == Style::Python {
                 all.extend(["--exclude", "raft-labs"]);
@@ -403,8 +403,19 @@ fn all_commands_share_dependency_builds_in_every_starter() -> anyhow::Result<()>
 }
 
 /// The packages that students and the grader select.
-const SELECTED_PACKAGES: [&str; 8] =
-    ["raft", "raft-explore", "raft-external", "kvserver", "lab0a", "lab0b", "scenario", "labs"];
+const SELECTED_PACKAGES: [&str; 9] = [
+    "raft",
+    "raft-explore",
+    "raft-external",
+    "kvserver",
+    "lab0a",
+    "lab0b",
+    "locks",
+    "scenario",
+    "labs",
+];
+/// Those that a course has only if it lists them.
+const PROJECTS: [&str; 3] = ["lab0a", "lab0b", "locks"];
 
 /// Fails if a crate's features depend on whether Cargo selects one of the `packages` or `all`.
 fn assert_shared_builds(workspace: &Path, all: &[&str], packages: &[&str]) {

@@ -1,6 +1,6 @@
-//! Runs lab 0 with real processes: as the grader does, and as a student counts words.
+//! Runs the kit's projects with real processes: as the grader does, and as students do over TCP.
 
-use labrpc::process::{Process, build_programs};
+use labrpc::process::{Process, build_programs, free_addresses};
 use labs::run::suites;
 use labs::targets::{Binary, Request, Seeds, Traces, Workspace};
 use scenario::line::RunVerdict;
@@ -22,8 +22,9 @@ fn hashes(binary: &Binary, names: Vec<String>) -> Vec<(String, Option<String>)> 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn separate_processes_give_the_same_traces() {
     let workspace = Workspace::current().expect("the test runs in the workspace");
-    let suites = suites(&workspace, &["lab0".to_owned()]).expect("the programs build");
-    assert_eq!(suites.len(), 2);
+    let suites =
+        suites(&workspace, &["lab0".to_owned(), "locks".to_owned()]).expect("the programs build");
+    assert_eq!(suites.len(), 3);
     for suite in suites {
         // Tables are slow in separate processes, so one stands for all.
         let tests = suite
@@ -92,4 +93,40 @@ fn a_server_that_aborts_is_not_restarted() {
         assert!(status.is_ok_and(|status| status.success()));
         assert!(!lines.any(|line| line.contains("was killed")));
     }
+}
+
+#[test]
+#[cfg(unix)]
+fn paused_holder_is_fenced_off_over_tcp() {
+    let programs = build_programs(testkit::workspace_root(), &["locks"]).expect("it builds");
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let addresses = free_addresses(3).expect("there are free ports");
+    let start = |node: &str| {
+        let mut command = Command::new(programs.join("locks"));
+        command.arg(node).arg(folder.path()).args(addresses.iter().map(ToString::to_string));
+        Process::start_piped(&mut command).expect("it starts")
+    };
+    let signal = |name: &str, process: &Process| {
+        let status = Command::new("kill").args([name, &process.id().to_string()]).status();
+        assert!(status.expect("kill runs").success());
+    };
+
+    let (_storage, output) = start("c1");
+    let mut lines = output.lines().map(|line| line.expect("it prints text"));
+    let mut await_line = |start: &str| {
+        let line = lines.find(|line| line.starts_with(start) || line.contains("LOST"));
+        line.expect("c1 keeps running")
+    };
+    let server = start("s1");
+    let (holder, _output) = start("s2");
+    assert_eq!(await_line("s2"), "s2 reads 0 with token 1");
+
+    // The lock server restarts while the holder is paused, and must not reuse its token.
+    signal("-STOP", &holder);
+    drop(server);
+    let _others = [start("s1"), start("s3")];
+    assert_eq!(await_line("s3"), "s3 reads 0 with token 2");
+    signal("-CONT", &holder);
+    assert_eq!(await_line("s2"), "s2 writes with token 1: rejected");
+    assert!(!await_line("s2 reads").contains("LOST"));
 }

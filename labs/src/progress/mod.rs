@@ -206,7 +206,7 @@ pub(crate) fn describe_next(next: &NextTask<'_>) -> String {
         }
         NextTask::Done => with_commands(
             "All functions are implemented and all tests passed. To test with more seeds:",
-            &["cargo labs stress lab"],
+            &["cargo labs run --seeds 100"],
         ),
     }
 }

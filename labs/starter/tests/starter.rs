@@ -523,3 +523,16 @@ fn later_parts_have_no_scenarios() {
         assert_eq!(tests.find(|path| text(&files, path).contains(&first)), None);
     }
 }
+
+#[test]
+fn lines_of_the_projects_template_are_not_secret() {
+    let template = labs::new::files("gossip");
+    let source = String::from_utf8_lossy(&template["src/lib.rs"]);
+    let line = source.lines().find(|line| line.contains("while client.submit")).expect("it relays");
+    let election = ELECTION.replace("    1\n", &format!("{line}\n}}\n"));
+    let workspace =
+        workspace(&[("raft/src/election.rs", &election), ("labs/book/src/start.md", line)]);
+    let course = labs::kit_files::read(workspace.path()).expect("the files are readable");
+    let starter = generate(workspace.path(), &Handout::default()).expect("a good workspace");
+    assert_eq!(starter::check::leaks::find(&course, &starter).expect("good markers"), [""; 0]);
+}

@@ -9,10 +9,10 @@ use protocol::{Node, Rule, context, publish};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tarpc::context::Context;
 use tokio::sync::Mutex;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::{info, instrument};
 
 /// From this trait, tarpc generates `LocksClient`. You may add further services.
@@ -227,7 +227,7 @@ impl Locks for LockServer {
 
 fn short_deadline() -> Context {
     let mut context = context();
-    context.deadline = Instant::now() + CALL_TIME_LIMIT;
+    context.deadline = std::time::Instant::now() + CALL_TIME_LIMIT;
     context
 }
 

@@ -1,11 +1,14 @@
-//! The calls in the trace. Servers record them themselves, so they only explain a failure, and never
-//! decide one.
+//! The calls and events in the trace. Servers record them themselves, so they only explain a
+//! failure, and never decide one.
 
+use locks::LOCK_SERVER;
 use protocol::{NodeId, Server};
 use protocol_sim::{Record, RecordedEvent, Stamp};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// The start of the events with which a story announces a fault.
+pub(crate) const FAULT: &str = "Fault:";
 /// A message that takes longer than this has been delayed.
 const MAX_USUAL_DELAY: Duration = Duration::from_millis(50);
 
@@ -26,10 +29,13 @@ pub(crate) struct Call {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
     pub(crate) method: String,
+    pub(crate) arguments: String,
     pub(crate) sent: Mark,
     /// One for the request, and one for each copy of it.
     pub(crate) arrivals: Vec<Mark>,
     pub(crate) reply: Option<Mark>,
+    /// What the reply said.
+    pub(crate) result: String,
     pub(crate) failure: Option<Mark>,
 }
 
@@ -52,6 +58,10 @@ impl Call {
 #[derive(Default)]
 pub(crate) struct CallLog {
     pub(crate) calls: Vec<Call>,
+    /// The lock server's own events.
+    pub(crate) server_events: Vec<Mark>,
+    /// The story's last announcement of a fault.
+    pub(crate) last_fault: Option<Mark>,
     /// The index of the call to which each record belongs.
     by_record: BTreeMap<Stamp, usize>,
 }
@@ -59,16 +69,26 @@ pub(crate) struct CallLog {
 impl CallLog {
     pub(crate) fn observe(&mut self, record: &Record) {
         let mark = Mark::of(record);
-        if let RecordedEvent::RpcSend { to, method, is_reply: false, .. } = &record.event {
+        if let RecordedEvent::Logged { name, .. } = &record.event {
+            if record.at.node == LOCK_SERVER.into() && name != protocol::HANDLER_DROPPED {
+                self.server_events.push(mark);
+            } else if record.at.node == NodeId::Run && name.starts_with(FAULT) {
+                self.last_fault = Some(mark);
+            }
+            return;
+        }
+        if let RecordedEvent::RpcSend { to, method, is_reply: false, text } = &record.event {
             if !protocol::is_cancellation(method) {
                 self.by_record.insert(record.at, self.calls.len());
                 self.calls.push(Call {
                     from: record.at.node,
                     to: *to,
                     method: method.clone(),
+                    arguments: text.clone(),
                     sent: mark,
                     arrivals: Vec::new(),
                     reply: None,
+                    result: String::new(),
                     failure: None,
                 });
             }
@@ -79,9 +99,12 @@ impl CallLog {
             return;
         };
         let call = &mut self.calls[index];
-        match record.event {
+        match &record.event {
             RecordedEvent::RpcRecv { is_reply: false, .. } => call.arrivals.push(mark),
-            RecordedEvent::RpcRecv { is_reply: true, .. } => call.reply = Some(mark),
+            RecordedEvent::RpcRecv { is_reply: true, text, .. } => {
+                call.reply = Some(mark);
+                call.result.clone_from(text);
+            }
             RecordedEvent::RpcFailed { .. } => call.failure = Some(mark),
             RecordedEvent::RpcSend { .. } => {}
             _ => return,

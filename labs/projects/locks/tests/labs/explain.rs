@@ -2,17 +2,21 @@
 //! a clue says only what happened to them.
 
 use crate::calls::{Call, CallLog, Mark};
-use crate::world::{Access, HANDOVER, RECOVERY, SECOND, Stage, State, World};
+use crate::world::{
+    Access, HANDOVER, Incident, IncidentKind, RECOVERY, SECOND, Stage, State, World,
+};
 use locks::LOCK_SERVER;
-use protocol::Server;
+use protocol::{Server, Violation};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+const SERVER_EVENTS_SHOWN: usize = 3;
 
 /// The end of a report's sentence, with the records that prove it and a note for each.
 #[derive(Default)]
 pub(crate) struct Clue {
-    pub(crate) text: String,
-    pub(crate) witnesses: Vec<(Mark, &'static str)>,
+    text: String,
+    witnesses: Vec<(Mark, &'static str)>,
 }
 
 fn clue(text: String, mark: Mark, note: &'static str) -> Clue {
@@ -20,6 +24,16 @@ fn clue(text: String, mark: Mark, note: &'static str) -> Clue {
 }
 
 impl Clue {
+    /// Returns a violation whose sentence consists of the fact and this clue.
+    pub(crate) fn completing(self, fact: String) -> Violation {
+        let separator = if self.text.is_empty() { "" } else { ": " };
+        let mut violation = Violation::new(format!("{fact}{separator}{}.", self.text));
+        for (mark, note) in self.witnesses {
+            violation = violation.shown_at(mark.stamp, note);
+        }
+        violation
+    }
+
     fn and(mut self, other: Clue) -> Clue {
         if !other.text.is_empty() {
             self.text = format!("{}, and {}", self.text, other.text);
@@ -37,6 +51,17 @@ pub(crate) fn seconds(duration: Duration) -> String {
     }
 }
 
+/// Adds the last fault and the lock server's last events to a report, without notes.
+pub(crate) fn add_context(world: &World, mut violation: Violation) -> Violation {
+    let log = world.calls.borrow();
+    for mark in log.server_events.iter().rev().take(SERVER_EVENTS_SHOWN).chain(&log.last_fault) {
+        if violation.witnesses.iter().all(|witness| witness.at != mark.stamp) {
+            violation = violation.shown_at(mark.stamp, "");
+        }
+    }
+    violation
+}
+
 /// Explains why another worker has read a counter during its holder's turn.
 pub(crate) fn why_two_holders(world: &World, read: &Access, intrusion: &Access) -> Clue {
     let state = world.state.borrow();
@@ -51,8 +76,8 @@ pub(crate) fn why_two_holders(world: &World, read: &Access, intrusion: &Access) 
         let text = format!("{}'s last call, `{}`, had failed", intrusion.worker, call.method);
         return clue(text, failure, "not a grant");
     }
-    if let Some(restart) = restart_since(&state, now.saturating_sub(2 * RECOVERY)) {
-        return restart;
+    if let Some(fault) = server_fault_since(&state, now.saturating_sub(2 * RECOVERY)) {
+        return fault;
     }
     // The intruder's own requests are no news, even if they are late.
     let request = log.last_from(intrusion.worker).map(|call| call.method.as_str());
@@ -122,14 +147,21 @@ pub(crate) fn last_call_of(world: &World, worker: Server) -> Clue {
     let Some(call) = log.last_from(worker) else {
         return Clue { text: format!("{worker} had never made a call"), ..Clue::default() };
     };
-    let method = &call.method;
+    let Call { method, result, .. } = call;
     let ago = |mark: Mark| seconds(world.now() - mark.time);
     let text = match (call.failure, call.reply) {
+        (Some(failure), _) if failure.time > call.sent.time + SECOND => {
+            let waited = seconds(failure.time - call.sent.time);
+            format!("{worker} had waited {waited} for its last call, `{method}`, to fail")
+        }
         (Some(failure), _) => {
             format!("{worker} had made no call since its `{method}` failed {} before", ago(failure))
         }
         (None, Some(reply)) => {
-            format!("{worker}'s last call, `{method}`, had been answered {} before", ago(reply))
+            format!(
+                "{worker}'s last call, `{method}`, had returned `{result}` {} before",
+                ago(reply)
+            )
         }
         (None, None) => {
             format!("{worker} had been waiting for a reply to `{method}` for {}", ago(call.sent))
@@ -173,18 +205,36 @@ fn late_request(log: &CallLog, since: Duration, filter: impl Fn(&Call) -> bool) 
     Some(Clue { text, witnesses: vec![(call.sent, "sent"), (arrival, "arrives late")] })
 }
 
-fn restart_since(state: &State, since: Duration) -> Option<Clue> {
-    let mut incidents = state.incidents.iter().rev();
-    let crash = incidents.find(|fault| fault.server == LOCK_SERVER && fault.verb == "crashed")?;
-    let text = format!("{LOCK_SERVER} had crashed and restarted");
-    (crash.mark.time >= since).then(|| clue(text, crash.mark, "loses all that is not on its disk"))
+impl Incident {
+    /// Completes the sentence "s2 had …".
+    fn verb(&self) -> &'static str {
+        match self.kind {
+            IncidentKind::Crash if self.server == LOCK_SERVER => "crashed and restarted",
+            IncidentKind::Crash => "crashed",
+            IncidentKind::Pause => "been paused",
+            IncidentKind::Cut => "been cut off",
+            IncidentKind::ClockJump => "seen its wall clock jump",
+        }
+    }
+
+    fn clue(&self) -> Clue {
+        clue(format!("{} had {}", self.server, self.verb()), self.mark, "the fault")
+    }
+}
+
+/// Finds the lock server's last crash, or jump of its clock.
+fn server_fault_since(state: &State, since: Duration) -> Option<Clue> {
+    let is_wanted = |fault: &&Incident| {
+        fault.server == LOCK_SERVER
+            && matches!(fault.kind, IncidentKind::Crash | IncidentKind::ClockJump)
+    };
+    let fault = state.incidents.iter().rfind(is_wanted)?;
+    (fault.mark.time >= since).then(|| fault.clue())
 }
 
 pub(crate) fn last_fault_of(state: &State, worker: Server) -> Clue {
-    let Some(fault) = state.incidents.iter().rfind(|fault| fault.server == worker) else {
-        return Clue::default();
-    };
-    clue(format!("{worker} had {}", fault.verb), fault.mark, "it may lose its lock")
+    let fault = state.incidents.iter().rfind(|fault| fault.server == worker);
+    fault.map(Incident::clue).unwrap_or_default()
 }
 
 /// Explains a token that is not higher than that of an earlier access.
@@ -198,7 +248,7 @@ pub(crate) fn why_token_is_old(state: &State, access: &Access, earlier: &Access)
         return clue(text, own.mark, "already rejected");
     }
     // A new server may grant a lock before its predecessor's last token is used.
-    restart_since(state, earlier.mark.time.saturating_sub(SECOND)).unwrap_or_default()
+    server_fault_since(state, earlier.mark.time.saturating_sub(SECOND)).unwrap_or_default()
 }
 
 /// Explains why a worker has not got a lock that nobody is using.
@@ -211,11 +261,12 @@ pub(crate) fn why_unused(world: &World, state: &State, waiter: Server, counter: 
 
     own_delay(world, state, waiter)
         .or_else(|| silent_rival(world, state, counter, turn_began))
-        .or_else(|| restart_since(state, turn_began))
+        .or_else(|| outdated_caller(world, state))
+        .or_else(|| server_fault_since(state, turn_began))
         .or_else(|| missing_release(&log, last_access?))
-        .or_else(|| failed_call(&log, since))
+        .or_else(|| Some(failed_call(&log, since)?.and(last_call_of(world, waiter))))
         .or_else(|| late_request(&log, turn_began, |call| is_outdated(state, call)))
-        .or_else(|| calls_of_idle_worker(world, state, &log))
+        .or_else(|| restart_of_waiter(world, state, waiter))
         .or_else(|| other_counter_in_use(state, counter))
         .unwrap_or_else(|| last_call_of(world, waiter))
 }
@@ -245,11 +296,11 @@ fn silent_rival(world: &World, state: &State, counter: &str, since: Duration) ->
     let text = format!(
         "{} had {} {} before, while {role} the lock",
         fault.server,
-        fault.verb,
+        fault.verb(),
         seconds(world.now() - fault.mark.time)
     );
-    let restart = restart_since(state, since).unwrap_or_default();
-    Some(clue(text, fault.mark, "it cannot release the lock").and(restart))
+    let also = server_fault_since(state, since).or_else(|| outdated_caller(world, state));
+    Some(clue(text, fault.mark, "it cannot release the lock").and(also.unwrap_or_default()))
 }
 
 fn missing_release(log: &CallLog, write: &Access) -> Option<Clue> {
@@ -261,7 +312,10 @@ fn missing_release(log: &CallLog, write: &Access) -> Option<Clue> {
 
 /// Finds the first call that has failed, and says whether it was repeated.
 fn failed_call(log: &CallLog, since: Duration) -> Option<Clue> {
-    let has_failed = |call: &Call| call.failure.is_some_and(|failure| failure.time >= since);
+    let has_failed = |call: &Call| {
+        // A worker may drop a renewal when its write ends.
+        call.failure.is_some_and(|failure| failure.time > since)
+    };
     let index = log.calls.iter().position(has_failed)?;
     let call @ Call { from, to, method, .. } = &log.calls[index];
 
@@ -272,6 +326,9 @@ fn failed_call(log: &CallLog, since: Duration) -> Option<Clue> {
     };
     let is_retry = |later: &Call| later.from == *from && later.method == *method;
     match log.calls[index + 1..].iter().find(|later| is_retry(later)) {
+        Some(retry) if retry.arguments != call.arguments => {
+            text += ", and it had been repeated with other arguments";
+        }
         Some(retry) if retry.sent.time < call.failure?.time + HANDOVER => {}
         _ => text += ", and it had not been repeated within 1 s",
     }
@@ -289,26 +346,44 @@ fn is_outdated(state: &State, call: &Call) -> bool {
     })
 }
 
-/// Finds a worker that is still calling, although it cannot be holding or wanting the lock.
-fn calls_of_idle_worker(world: &World, state: &State, log: &CallLog) -> Option<Clue> {
-    for (&server, worker) in &state.workers {
-        let Some(call) = log.last_from(server) else { continue };
-        let Some(access) = state.accesses.iter().rfind(|access| access.worker == server) else {
-            continue;
+/// Finds a worker that is still repeating a call from a turn that is over.
+fn outdated_caller(world: &World, state: &State) -> Option<Clue> {
+    let log = world.calls.borrow();
+    let is_recent = |call: &&Call| world.now() < call.sent.time + SECOND;
+    for call in log.calls.iter().rev().take_while(is_recent) {
+        let is_same = |other: &&Call| {
+            (other.from, &other.method, &other.arguments)
+                == (call.from, &call.method, &call.arguments)
         };
-        let role = match worker.stage {
-            Stage::Idle => "had finished its job",
-            Stage::Writing if worker.is_superseded => "had lost the lock",
-            _ => continue,
-        };
-        if call.sent.time > access.mark.time + HANDOVER / 4
-            && world.now() < call.sent.time + 2 * SECOND
-        {
-            let text = format!("{server} {role}, but was still calling `{}`", call.method);
-            return Some(clue(text, call.sent, "its last call"));
+        let first = log.calls.iter().find(is_same)?;
+
+        // The first such call was made during a turn, and the next holder has come since.
+        let mut earlier =
+            state.accesses.iter().filter(|access| access.mark.time <= first.sent.time);
+        let Some(read) = earlier.rfind(|access| call.is_from(access.worker)) else { continue };
+        let latest = state.history(read.counter).next()?;
+        let is_over =
+            latest.mark.time > read.mark.time && call.sent.time > latest.mark.time + SECOND / 4;
+        if read.written.is_none() && read.is_accepted && is_over {
+            let text = format!(
+                "{} was still repeating a call `{}` from an earlier turn",
+                read.worker, call.method
+            );
+            return Some(clue(text, call.sent, "its turn is over"));
         }
     }
     None
+}
+
+fn restart_of_waiter(world: &World, state: &State, waiter: Server) -> Option<Clue> {
+    let is_crash = |fault: &&Incident| fault.server == waiter && fault.kind == IncidentKind::Crash;
+    let crash = state.incidents.iter().rfind(is_crash)?;
+    let last_access = state.accesses.iter().rfind(|access| access.worker == waiter);
+    if last_access.is_some_and(|access| access.mark.time > crash.mark.time) {
+        return None;
+    }
+    let text = format!("{waiter} had not got any lock since it crashed and restarted");
+    Some(clue(text, crash.mark, "the crash").and(last_call_of(world, waiter)))
 }
 
 fn other_counter_in_use(state: &State, counter: &str) -> Option<Clue> {

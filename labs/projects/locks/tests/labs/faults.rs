@@ -1,5 +1,6 @@
 //! Injects faults, tells the judge what they excuse, and counts the calls.
 
+use crate::calls::FAULT;
 use crate::explain::{commonest_call, seconds};
 use crate::judge::FEW_CALLS;
 use crate::world::{BRIEF, Level, RECOVERY, World};
@@ -140,7 +141,7 @@ impl Lab {
     /// Begins a fault, and returns when it has ended.
     pub(crate) async fn inject(&self, outage: Outage) {
         let Outage { fault, length, worker } = outage;
-        info!("Fault: {outage}");
+        info!("{FAULT} {outage}");
         let endangered = match fault {
             // A worker that restarts holds no lock.
             _ if length <= BRIEF || fault == Fault::WorkerDown => Vec::new(),
@@ -209,7 +210,10 @@ impl Lab {
     pub(crate) async fn delay_one(&self, worker: Server, number: u32, is_holder: bool) {
         let latch = Latch::default();
         if self.catch(worker, number, Some(Handling::Hold(latch.clone()))).await {
-            info!("Fault: the last message from or to {worker} is held back for {}", seconds(LONG));
+            info!(
+                "{FAULT} the last message from or to {worker} is held back for {}",
+                seconds(LONG)
+            );
             self.allow_recovery(1);
             let endangered = if is_holder { Vec::new() } else { vec![worker] };
             self.disturb(self.endanger(&endangered, sleep(LONG))).await;

@@ -1,6 +1,6 @@
 //! The requirements of the handout. Each check ends the run if its requirement is violated.
 
-use crate::explain::{self, Clue, seconds};
+use crate::explain::{self, seconds};
 use crate::world::{Access, Level, Stage, State, TICK, World};
 use locks::counter::Request;
 use protocol::{NodeId, Server, Violation};
@@ -27,14 +27,16 @@ const PROGRESS: Requirement = Requirement(
     "progress",
     "While a worker waits, its counter is unused for at most 1 s, or 5 s for each serious fault.",
 );
-const FAIRNESS: Requirement =
-    Requirement("fairness", "While a worker waits, no other gets the lock more than twice.");
+const FAIRNESS: Requirement = Requirement(
+    "fairness",
+    "Once a worker has waited as long as `progress` allows, no other gets the lock more than twice.",
+);
 pub(crate) const FEW_CALLS: Requirement =
     Requirement("few-calls", "A worker and the lock server exchange at most 50 calls in any 2 s.");
 
 impl World {
     pub(crate) fn fail(&self, Requirement(name, description): Requirement, violation: Violation) {
-        self.cluster.fail(name, description, violation);
+        self.cluster.fail(name, description, explain::add_context(self, violation));
     }
 
     /// Returns the calling worker, unless it misuses its jobs or counters.
@@ -256,17 +258,5 @@ fn find_misuse(state: &State, node: NodeId, request: &Request) -> Option<&'stati
         }
         (Request::Write { .. }, Stage::Waiting) => Some("wrote without reading the counter first"),
         (Request::Read { .. } | Request::Write { .. }, _) => None,
-    }
-}
-
-impl Clue {
-    /// Returns a violation whose sentence consists of the fact and this clue.
-    pub(crate) fn completing(self, fact: String) -> Violation {
-        let separator = if self.text.is_empty() { "" } else { ": " };
-        let mut violation = Violation::new(format!("{fact}{separator}{}.", self.text));
-        for (mark, note) in self.witnesses {
-            violation = violation.shown_at(mark.stamp, note);
-        }
-        violation
     }
 }

@@ -21,6 +21,7 @@ pub(crate) static GRANTS_END: Procedure<(), Rule> =
 const SUBMITTED: &str = "Your rule";
 const STRETCH_BEGINS: &str = "The stretch begins";
 const STRETCH_ENDS: &str = "The stretch ends";
+const MAX_REMOVED_SHOWN: usize = 4;
 
 /// Records the rule. Then each worker has a turn, so that the stretch holds nothing new.
 async fn begin(cluster: &Cluster, procedure: &Procedure<(), Rule>) -> Lab {
@@ -60,6 +61,17 @@ pub(crate) async fn crash_story(cluster: Cluster) {
     info!("{STRETCH_ENDS}");
 
     take_turns(&lab, &[S4, S3]).await;
+
+    // A worker may keep a lock until another one wants it. So the last grant comes at the very end
+    // of the run, where a rule no longer requires it to end.
+    tokio::spawn(async move {
+        sleep(protocol::FINAL_WINDOW).await;
+        lab.give(S4, "a", QUICK);
+    });
+}
+
+fn is_own(event: &Event) -> bool {
+    event.node.server().is_some() && !KIT_EVENTS.contains(&&*event.name)
 }
 
 /// A complete run, with the student's rule.
@@ -87,8 +99,7 @@ impl<'a> Exam<'a> {
         let mut position = 0;
         let part = self.trace.filtered(|event| {
             position += 1;
-            let is_own = event.node.server().is_some() && !KIT_EVENTS.contains(&&*event.name);
-            is_own && keep(position - 1, event)
+            is_own(event) && keep(position - 1, event)
         });
         self.rule.apply(&part)
     }
@@ -105,7 +116,7 @@ impl<'a> Exam<'a> {
     fn expect_acceptance(&self) -> Result<(), Violation> {
         let Err(mut violation) = self.apply(|_, _| true) else { return Ok(()) };
         if violation.is_undecided {
-            return Err(Violation::new(format!("Cannot use your rule: {}", violation.message)));
+            return Err(self.failure(&format!("Cannot use your rule: {}", violation.message)));
         }
         violation.message = format!("Your rule rejects a correct run: {}", violation.message);
         Err(violation)
@@ -116,10 +127,16 @@ impl<'a> Exam<'a> {
         keep: impl Fn(usize, &Event) -> bool,
         otherwise: &str,
     ) -> Result<(), Violation> {
-        match self.apply(keep) {
-            Err(violation) if !violation.is_undecided => Ok(()),
-            _ => Err(self.failure(otherwise)),
+        if self.apply(&keep).is_err_and(|violation| !violation.is_undecided) {
+            return Ok(());
         }
+        let mut violation = self.failure(otherwise);
+        let events = self.trace.events.iter().enumerate();
+        let removed = events.filter(|(position, event)| is_own(event) && !keep(*position, event));
+        for (_, event) in removed.take(MAX_REMOVED_SHOWN) {
+            violation = violation.shown_by(event, "removed");
+        }
+        Err(violation)
     }
 }
 
@@ -127,7 +144,7 @@ const DESCRIPTION: &str =
     "Your rule accepts a run of your code, and rejects a faulty version of it.";
 
 pub(crate) fn grant_verdicts() -> Rule {
-    Rule::named("your-rule", DESCRIPTION).check(|trace| {
+    Rule::named("your-first-rule", DESCRIPTION).check(|trace| {
         let Some(exam) = Exam::of(trace) else { return Ok(0) };
         exam.expect_acceptance()?;
         exam.expect_rejection(
@@ -150,7 +167,7 @@ pub(crate) fn grant_verdicts() -> Rule {
 }
 
 pub(crate) fn crash_verdicts() -> Rule {
-    Rule::named("your-rule", DESCRIPTION).check(|trace| {
+    Rule::named("your-second-rule", DESCRIPTION).check(|trace| {
         let Some(exam) = Exam::of(trace) else { return Ok(0) };
         exam.expect_acceptance()?;
         exam.expect_rejection(

@@ -265,20 +265,19 @@ pub(crate) async fn server_restarts(cluster: Cluster) {
 }
 
 pub(crate) async fn wrong_clocks(cluster: Cluster) {
-    const HOUR_S: i64 = 3_600;
     let lab = Lab::start(&cluster, Level::Fencing).await;
-    cluster.sim.set_clock(S2.into(), lab.pick(&[-HOUR_S, HOUR_S]));
+    lab.set_clock(S2, lab.pick(&[-1, 1]));
     lab.hold_with_waiters(15 * SECOND).await;
     sleep(LONG).await;
-    cluster.sim.set_clock(LOCK_SERVER.into(), HOUR_S);
+    lab.set_clock(LOCK_SERVER, 1);
     lab.finish().await;
 
     lab.hold_with_waiters(LONG).await;
     lab.kill(S2);
-    cluster.sim.set_clock(LOCK_SERVER.into(), -HOUR_S);
+    lab.set_clock(LOCK_SERVER, -1);
     lab.finish().await;
 
-    cluster.sim.set_clock(LOCK_SERVER.into(), -2 * HOUR_S);
+    lab.set_clock(LOCK_SERVER, -2);
     lab.inject(Fault::ServerDown.lasting(BRIEF, S2)).await;
     lab.give(S3, "a", QUICK);
     lab.finish().await;

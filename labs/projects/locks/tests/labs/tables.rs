@@ -3,7 +3,7 @@
 use crate::faults::{Fault, LONG, Lab};
 use crate::stories::{QUICK, S2, S3, S4};
 use crate::world::{BRIEF, Level, SECOND, Step};
-use protocol_sim::{Handling, Latch, Message, Row};
+use protocol_sim::{Handling, Latch, Link, Message, Row};
 use std::cell::RefCell;
 use std::fmt;
 use std::time::Duration;
@@ -121,6 +121,15 @@ pub(crate) fn outages_at_each_step() -> Vec<Row> {
             }
         }
     }
+
+    // The handler of a copy must not reply while the first one is still storing the grant.
+    let restart = outages[0];
+    let description = format!("Every request arrives twice. At the first reply to s2, {restart}.");
+    rows.push(row(description, Moment::Asks, async move |lab| {
+        lab.cluster.sim.links(&Link::reliable().with_fixed_delay(1).duplicating(1_000));
+        lab.catch(S2, 2, None).await;
+        lab.inject(restart).await;
+    }));
     rows
 }
 

@@ -1,7 +1,7 @@
 //! The jobs and the counters. They run outside students' processes, record each access on the
 //! calling worker, and let `judge` check it.
 
-use crate::calls::{CallLog, Mark};
+use crate::calls::{CallLog, FAULT, Mark};
 use locks::LOCK_SERVER;
 use locks::counter::{Request, Response, Stored};
 use protocol::{NodeId, Server};
@@ -85,15 +85,22 @@ pub(crate) struct Access {
     pub(crate) mark: Mark,
 }
 
-/// A crash, a pause or a cut.
+/// A crash, a pause, a cut, or a jump of a clock.
 pub(crate) struct Incident {
     pub(crate) server: Server,
-    /// Completes the sentence "s2 had …".
-    pub(crate) verb: &'static str,
+    pub(crate) kind: IncidentKind,
     /// The counter that the server was working on, and its stage.
     pub(crate) counter: Option<&'static str>,
     pub(crate) stage: Stage,
     pub(crate) mark: Mark,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IncidentKind {
+    Crash,
+    Pause,
+    Cut,
+    ClockJump,
 }
 
 #[derive(Default)]
@@ -253,12 +260,21 @@ impl World {
         self.changed.notify_waiters();
     }
 
+    /// Sets a server's wall clock this many hours ahead of the true time.
+    pub(crate) fn set_clock(&self, server: Server, hours: i64) {
+        self.cluster.sim.set_clock(server.into(), hours * 3_600);
+        info!("{FAULT} the wall clock of {server} is {hours:+} h off");
+        let (kind, mark) = (IncidentKind::ClockJump, self.last_mark());
+        let incident = Incident { server, kind, counter: None, stage: Stage::Idle, mark };
+        self.state.borrow_mut().incidents.push(incident);
+    }
+
     /// Follows the faults that really happen, because shrinking leaves some out.
     fn observe_fault(&self, event: &RecordedEvent, mark: Mark) {
-        let (server, verb) = match *event {
-            RecordedEvent::Crash { server_id } => (server_id, Some("crashed")),
-            RecordedEvent::Pause { server_id } => (server_id, Some("been paused")),
-            RecordedEvent::Cut { from, to: LOCK_SERVER } => (from, Some("been cut off")),
+        let (server, kind) = match *event {
+            RecordedEvent::Crash { server_id } => (server_id, Some(IncidentKind::Crash)),
+            RecordedEvent::Pause { server_id } => (server_id, Some(IncidentKind::Pause)),
+            RecordedEvent::Cut { from, to: LOCK_SERVER } => (from, Some(IncidentKind::Cut)),
             RecordedEvent::Resume { server_id } => (server_id, None),
             RecordedEvent::Heal { from, to: LOCK_SERVER } => (from, None),
             _ => return,
@@ -273,9 +289,9 @@ impl World {
 
         let mut not_a_worker = Worker::default();
         let worker = state.workers.get_mut(&server).unwrap_or(&mut not_a_worker);
-        if let Some(verb) = verb {
+        if let Some(kind) = kind {
             let (counter, stage) = (worker.counter(), worker.stage);
-            state.incidents.push(Incident { server, verb, counter, stage, mark });
+            state.incidents.push(Incident { server, kind, counter, stage, mark });
         }
         worker.waits_since = mark.time;
         if let RecordedEvent::Crash { .. } = event {
