@@ -26,10 +26,9 @@ pub(crate) const AGENTS: &str = "AGENTS.md";
 pub(crate) const WORKFLOW: &str = ".github/workflows/labs.yml";
 
 /// Path and content of each file.
-const SETTINGS: [(&str, &str); 6] = [
+const SETTINGS: [(&str, &str); 5] = [
     ("clippy.toml", include_str!("added/clippy.toml")),
     (".editorconfig", include_str!("added/editorconfig")),
-    (".vscode/settings.json", include_str!("added/settings.json")),
     (".vscode/extensions.json", include_str!("added/extensions.json")),
     (".devcontainer/devcontainer.json", include_str!("added/devcontainer.json")),
     (WORKFLOW, include_str!("added/labs.yml")),

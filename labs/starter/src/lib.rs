@@ -11,6 +11,7 @@ pub mod added;
 pub mod check;
 pub mod cli;
 pub mod course;
+mod editor;
 mod handouts;
 mod manifests;
 pub mod open;
@@ -246,6 +247,11 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
             list = python::configure(&mut files)?;
             python::convert_handouts(&mut files, &list)?;
         }
+    }
+
+    // The editor's settings must not depend on which parts are included.
+    if handout.layout == Layout::Source {
+        editor::add(&mut files, &list, handout.course);
     }
 
     // Remove the tests of the parts that students do not get yet, and what only those need.

@@ -20,6 +20,8 @@ const HEADER: &str = "\
 ";
 /// The folders that every course searches: the book, the graded tables, and students' projects.
 const SHARED_DIRS: [&str; 3] = ["labs/book/src", "raft/tables", scenario::PROJECTS_DIR];
+/// The traces from which the book's figures are drawn.
+pub(crate) const RUNS_DIR: &str = "labs/book/src/runs";
 
 /// Adds the file, unless the course has its own. `list` has all parts of the kit.
 pub(crate) fn add(
@@ -89,9 +91,10 @@ fn used_folders(files: &Files, student_files: &[&str]) -> anyhow::Result<BTreeSe
     Ok(folders)
 }
 
-/// Returns the folders that are only for real servers, or for other labs or another language.
+/// Returns the folders that are only for real servers, other labs, another language or figures.
 fn unused_folders(list: &StudentFiles, student_files: &[&str]) -> BTreeSet<String> {
     let mut folders = BTreeSet::from(EXCLUDED_PATHS.map(str::to_owned));
+    folders.insert(RUNS_DIR.to_owned());
     for path in list.all().chain(list.for_python_style().all()).flat_map(|part| &part.files) {
         folders.extend(folders_of(path).next().map(str::to_owned));
     }

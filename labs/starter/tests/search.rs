@@ -1,7 +1,9 @@
-//! Searches real starters with ripgrep, which VS Code also uses.
+//! Searches real starters with ripgrep, which VS Code also uses, and checks what VS Code shows.
 
 use labs::files::{self, Files};
+use labs::kit_files::folders_of;
 use labs::student_files::StudentFiles;
+use labs::upgrade::{handed_out, kit_record};
 use starter::course::Course;
 use starter::{Handout, Style, generate};
 use std::collections::BTreeSet;
@@ -10,20 +12,26 @@ use std::process::Command;
 
 /// The options with which VS Code lists the files of a folder.
 const VS_CODE: [&str; 3] = ["--hidden", "--no-require-git", "--no-ignore-parent"];
+const SETTINGS: &str = ".vscode/settings.json";
 
 fn main() -> std::process::ExitCode {
     testkit::run(testkit::tests![
         every_starter_searches_what_its_students_need,
         students_can_search_everything_and_their_own_files,
+        the_editor_shows_few_files_and_locks_the_kit,
+        the_next_part_has_the_same_editor_settings,
     ])
 }
 
 fn starter(parts: &str, style: Style, through: Option<&str>) -> Files {
-    let root = testkit::workspace_root();
-    let list = StudentFiles::load(root).expect("the list is valid");
-    let course = Course::parse(&format!("parts = [{parts}]"), &list, Vec::new()).expect("valid");
+    let course = course(&format!("parts = [{parts}]"));
     let handout = Handout { course: Some(&course), style, through, ..Handout::default() };
-    generate(root, &handout).expect("the parts exist")
+    generate(testkit::workspace_root(), &handout).expect("the parts exist")
+}
+
+fn course(text: &str) -> Course {
+    let list = StudentFiles::load(testkit::workspace_root()).expect("the list is valid");
+    Course::parse(text, &list, Vec::new()).expect("the course is valid")
 }
 
 /// Returns the files that ripgrep searches.
@@ -120,4 +128,98 @@ fn students_can_search_everything_and_their_own_files() {
     assert_eq!(everything, files.into_keys().collect());
     std::fs::write(folder.path().join(".rgignore"), "!/labrpc/sim/\n").expect("it is writable");
     assert!(searched(folder.path(), &[]).contains(simulation));
+}
+
+/// The editor's settings in a starter.
+struct Settings(serde_json::Value);
+
+impl Settings {
+    fn of(files: &Files) -> Settings {
+        let lines = str::from_utf8(&files[SETTINGS]).expect("it is text").lines();
+        let json = String::from_iter(lines.filter(|line| !line.trim_start().starts_with("//")));
+        Settings(serde_json::from_str(&json).expect("it is JSON with comments"))
+    }
+
+    /// A pattern hides a folder with all that is in it.
+    fn hides(&self, path: &str) -> bool {
+        folders_of(path).chain([path]).any(|path| self.0["files.exclude"][path] == true)
+    }
+
+    /// A pattern locks only what it matches.
+    fn locks(&self, path: &str) -> bool {
+        let folders = folders_of(path).chain([path]).map(|folder| format!("{folder}/**"));
+        let mut patterns = folders.chain([path.to_owned()]);
+        patterns.any(|pattern| self.0["files.readonlyInclude"][pattern] == true)
+    }
+}
+
+fn the_editor_shows_few_files_and_locks_the_kit() {
+    let small = course("parts = ['lab1', 'lab2']\nstore = false");
+    for style in [Style::Guided, Style::Open, Style::Python] {
+        for (course, max_files) in [(None, 270), (Some(&small), 120)] {
+            let handout = Handout { course, style, ..Handout::default() };
+            let files = generate(testkit::workspace_root(), &handout).expect("the parts exist");
+            check_editor(&files, course, max_files);
+        }
+    }
+}
+
+fn check_editor(files: &Files, course: Option<&Course>, max_files: usize) {
+    let settings = Settings::of(files);
+    let mut paths = Vec::from_iter(files.keys().map(String::as_str));
+    paths.extend([handed_out::PATH, kit_record::PATH, "vendor/serde/src/lib.rs"]);
+
+    // Count the visible files. Pages and figures are among them, and traces are not.
+    let is_figure = |path: &str| path.starts_with("labs/book/src/figures/");
+    let visible = paths.iter().filter(|path| !settings.hides(path) && !is_figure(path));
+    let visible = Vec::from_iter(visible);
+    assert!(visible.len() <= max_files, "{} files are visible: {visible:#?}", visible.len());
+    for path in paths.iter().filter(|path| path.starts_with("labs/book/src/")) {
+        assert_eq!(settings.hides(path), path.starts_with("labs/book/src/runs/"), "{path}");
+    }
+
+    // Students see their parts' tests, and can write their own files and add more.
+    let list = str::from_utf8(&files[labs::student_files::PATH]).expect("it is text");
+    let list = StudentFiles::parse(list).expect("the list is valid");
+    let mut own = vec![SETTINGS, "notes/week1.md", "raft/tests/labs/mine/a.script"];
+    own.push("labs/projects/gossip/src/lib.rs");
+    for part in list.all().filter(|part| course.is_none_or(|it| it.parts.contains(&part.lab))) {
+        own.extend(part.files.iter().map(String::as_str));
+        let is_test = |path: &&&str| path.ends_with(&format!("/{}.rs", part.lab));
+        assert!(!paths.iter().filter(is_test).any(|path| settings.hides(path)), "{}", part.lab);
+    }
+    if list.all().any(|part| part.is_python()) {
+        own.push("raft/src/python/test_raft.py");
+    }
+    if list.part("locks").is_none() {
+        own.push("labs/projects/locks/src/lib.rs");
+    }
+    for path in &own {
+        assert!(!settings.hides(path), "{path} is hidden");
+        assert!(!folders_of(path).chain([*path]).any(|it| settings.locks(it)), "{path} is locked");
+    }
+
+    // Everything else is locked, except for settings and the files at the top.
+    for path in paths.iter().filter(|path| path.contains('/') && !path.starts_with('.')) {
+        assert!(own.contains(path) || settings.locks(path), "{path} is writable");
+    }
+
+    // Only `.ignore` limits searches.
+    for pattern in settings.0["files.exclude"].as_object().expect("it has patterns").keys() {
+        assert_eq!(settings.0["search.exclude"][pattern], false, "{pattern}");
+    }
+}
+
+/// Otherwise an upgrade would replace a student's edits.
+fn the_next_part_has_the_same_editor_settings() {
+    let listed = course("parts = ['lab0', 'lab1', 'locks', 'lab2', 'lab3']");
+    let cases = [(None, Style::Guided, "lab1"), (Some(&listed), Style::Python, "lab0a")];
+    for (course, style, first_part) in cases {
+        let settings = |through, solved| {
+            let handout = Handout { course, style, through, solved, ..Handout::default() };
+            let files = generate(testkit::workspace_root(), &handout).expect("the parts exist");
+            String::from_utf8_lossy(&files[SETTINGS]).into_owned()
+        };
+        assert_eq!(settings(Some(first_part), None), settings(None, Some("lab2d")));
+    }
 }
