@@ -1,20 +1,25 @@
 //! `cargo kit demos`: records the demos that `cargo labs demo` shows. Each script is played twice:
 //! once with its mutant or in its unsafe mode, and once with the reference. `--check` compares the
 //! existing recordings instead. Both implementations are those of the demo's [`Story::raft`].
+//!
+//! The recordings are made without a judge, so that a faulty run continues after it has broken a
+//! rule. `cargo labs demo` judges them.
 
 use crate::bench;
 use crate::bench::Course;
 use crate::cli::DemosArguments;
 use crate::corpus::{self, DEFAULT_PACKAGE, Mutant};
-use crate::edit;
+use crate::edit::{self, Edit};
 use crate::update_status;
 use anyhow::Context;
-use labs::demo::{BugSource, STORIES, Story, StoryFiles};
+use labs::demo::{BugSource, Implementation, STORIES, Story, StoryFiles};
 use labs::error::CliError;
+use labs::files::Files;
 use labs::run::Suite;
 use labs::step::Script;
 use mutator::tree::{BuildOutcome, Tree};
 use scenario::RaftMode;
+use scenario::line::RunVerdict;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -33,6 +38,7 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
     for &mode in RaftMode::ALL {
         let mut files = course.files.clone();
         starter::paper::convert(&mut files, mode)?;
+        disable_rules(&mut files)?;
         let mut tree = Tree::open(root, &files)?;
         let reference = tree.build_reference(DEFAULT_PACKAGE)?;
         for demo in &STORIES {
@@ -42,6 +48,20 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
         }
     }
     Ok(update_status::finish(&recorder.changed, arguments.check, "cargo kit demos"))
+}
+
+/// Edits the harness, so that its judge has no rules. A script's expectations are still checked.
+fn disable_rules(files: &mut Files) -> Result<(), CliError> {
+    let edit = Edit {
+        item: "new_judge".to_owned(),
+        old: "Judge::new(header)".to_owned(),
+        new: r#"Judge::with_rules(header, &[]).expect("no ID is unknown")"#.to_owned(),
+        package: None,
+    };
+    for (path, text) in edit::apply(&[edit], files).context("cannot edit the harness")? {
+        files.insert(path, text.into_bytes());
+    }
+    Ok(())
 }
 
 fn build(tree: &mut Tree<'_>, mutant: &Mutant) -> Result<Vec<Suite>, CliError> {
@@ -75,10 +95,11 @@ impl Recorder<'_> {
         let name = demo.name;
         self.record(reference, demo.script, &format!("{name}.right.jsonl"))?;
 
+        let script = Implementation::Faulty.script(demo.script);
         let wrong_file = format!("{name}.wrong.jsonl");
         match &Story::parse(demo.script)?.bug_source {
             BugSource::Mode(mode) => {
-                let text = demo.script.replace("\nmode safe\n", &format!("\nmode {mode}\n"));
+                let text = script.replace("\nmode safe\n", &format!("\nmode {mode}\n"));
                 self.record(reference, &text, &wrong_file)
             }
             BugSource::Mutant(id) => {
@@ -87,7 +108,7 @@ impl Recorder<'_> {
                         "the demo {name} names the mutant {id}, which does not exist"
                     )));
                 };
-                self.record(&build(tree, mutant)?, demo.script, &wrong_file)
+                self.record(&build(tree, mutant)?, &script, &wrong_file)
             }
         }
     }
@@ -112,7 +133,7 @@ impl Recorder<'_> {
 }
 
 /// Returns a trace without the kit's version in its header, so that a release changes no demo.
-fn without_version(trace: &[u8]) -> String {
+pub(crate) fn without_version(trace: &[u8]) -> String {
     let text = String::from_utf8_lossy(trace);
     let Some((before, rest)) = text.split_once(r#""kit":""#) else { return text.into_owned() };
     format!("{before}{}", rest.trim_start_matches(|character| character != '"'))
@@ -130,7 +151,11 @@ fn recording(suites: &[Suite], script: &str, trace: &Path) -> Result<Vec<u8>, Cl
         let file = trace.with_extension("script");
         std::fs::write(&file, script.text())
             .with_context(|| format!("cannot write {}", file.display()))?;
-        suite.binary.play(&file, Some(trace))?;
+        let run = suite.binary.play(&file, Some(trace))?;
+        if run.verdict != RunVerdict::Pass {
+            let report = run.report.unwrap_or_default();
+            return Err(CliError::failed(format!("cannot record a demo:\n{}", report.trim_end())));
+        }
         return std::fs::read(trace)
             .map_err(|error| CliError::failed(format!("cannot read the trace: {error}")));
     }

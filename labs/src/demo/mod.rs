@@ -2,6 +2,7 @@
 //!
 //! Each demo in `labs/demos` consists of a script with narration and the traces of both
 //! implementations. The traces are part of the kit because students have neither implementation.
+//! The faulty run continues after it has broken a rule, until the harm is visible.
 //!
 //! The traces are rechecked on every run, and a trace that does not match its script is an error.
 //! The command waits for a key press only on a terminal.
@@ -12,7 +13,7 @@ mod text;
 mod views;
 
 pub use recording::{BrokenRule, Recording};
-pub use story::{BugSource, Line, Scene, Story};
+pub use story::{BugSource, Implementation, Line, Scene, Story};
 pub use text::Demo;
 pub use views::ClusterView;
 
@@ -115,7 +116,8 @@ pub fn pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> {
 
 fn render_pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> {
     let story = Story::parse(files.script)?;
-    let faulty = Recording::read(files.faulty, &story, story.ignored_rule.as_deref())?;
+    let faulty_story = Story::parse_for(Implementation::Faulty, files.script)?;
+    let faulty = Recording::read(files.faulty, &faulty_story, story.ignored_rule.as_deref())?;
     let correct = Recording::read(files.correct, &story, None)?;
 
     // Check that the recordings show what the story claims.
@@ -123,12 +125,27 @@ fn render_pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> 
         Some(broken) if broken.violation.rule.id == story.rule => broken,
         _ => bail!("the faulty implementation does not break {}", story.rule),
     };
+    if !faulty.is_complete {
+        bail!("the faulty run stops before the end of its script");
+    }
+    if let Some(id) = &story.harm_rule
+        && faulty.violation_of(id).is_none()
+    {
+        bail!("the faulty implementation does not go on to break {id}");
+    }
     if !text::passed(&correct) {
         bail!("the correct implementation breaks a rule");
     }
 
-    let name = files.name;
-    let demo = Demo { name, story: &story, faulty: &faulty, broken_rule, correct: &correct, color };
+    let demo = Demo {
+        name: files.name,
+        story: &story,
+        faulty_story: &faulty_story,
+        faulty: &faulty,
+        broken_rule,
+        correct: &correct,
+        color,
+    };
     Ok(demo.pages())
 }
 

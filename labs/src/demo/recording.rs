@@ -7,7 +7,7 @@ use super::story::Story;
 use anyhow::bail;
 use std::collections::VecDeque;
 use tracecheck::read::Reader;
-use tracecheck::schema::{Event, Header, Record};
+use tracecheck::schema::{Event, Header, Node, Record};
 use tracecheck::{End, Judge, UNGRADED_RULES, Verdicts, Violation};
 
 /// The virtual time between two lines of a script.
@@ -24,13 +24,17 @@ pub struct Recording {
     pub broken_rule: Option<BrokenRule>,
     /// The verdict on every rule.
     pub verdicts: Verdicts,
+    /// Whether every step was played and every expectation held.
+    pub is_complete: bool,
 }
 
 /// A broken rule.
 #[derive(Debug)]
 pub struct BrokenRule {
-    /// The index into [`Recording::lines`]. That line's last record completes the violation.
+    /// The index into [`Recording::lines`] of the line that completes the violation.
     pub line: usize,
+    /// The node whose record completes it.
+    pub node: Node,
     /// The violation.
     pub violation: Violation,
 }
@@ -55,7 +59,7 @@ impl Recording {
         }
         // The record that ends the run belongs to no line.
         let last_record = records.pop_if(|record| matches!(record.event, Event::RunEnd { .. }));
-        let mut lines = group_by_line(records, story)?;
+        let lines = group_by_line(records, story)?;
 
         // A demo applies the same rules as the tests.
         let mut judge = Judge::new(&header);
@@ -67,34 +71,29 @@ impl Recording {
         }
 
         // Judge the lines, and then the end. A violation at the end counts for the last line.
-        let mut broken_rule = cut_at_violation(&mut judge, &mut lines);
-        if broken_rule.is_none()
-            && let Some(record) = last_record
-        {
-            let line = lines.len() - 1;
-            broken_rule = judge.observe(&record).map(|violation| BrokenRule { line, violation });
+        let mut broken_rule = None;
+        for (line, records) in lines.iter().enumerate() {
+            let end = last_record.iter().filter(|_| line + 1 == lines.len());
+            for record in records.iter().chain(end) {
+                if let Some(violation) = judge.observe(record) {
+                    broken_rule.get_or_insert(BrokenRule { line, node: record.at.node, violation });
+                }
+            }
         }
-        let end = if broken_rule.is_some() { End::Stopped } else { judge.end() };
-        Ok(Recording { header, lines, broken_rule, verdicts: judge.finish(end) })
+        let end = judge.end();
+        let is_complete = end == End::Complete;
+        Ok(Recording { header, lines, broken_rule, verdicts: judge.finish(end), is_complete })
+    }
+
+    /// Returns the first violation of the rule with this ID, if there is one.
+    pub fn violation_of(&self, id: &str) -> Option<&Violation> {
+        self.verdicts.failed().find(|violation| violation.rule.id == id)
     }
 
     /// Returns the number of records.
     pub fn event_count(&self) -> usize {
         self.lines.iter().map(Vec::len).sum()
     }
-}
-
-/// Shows the records to the judge until one breaks a rule, and removes all records after that one.
-fn cut_at_violation(judge: &mut Judge, lines: &mut Vec<Vec<Record>>) -> Option<BrokenRule> {
-    for line in 0..lines.len() {
-        for index in 0..lines[line].len() {
-            let Some(violation) = judge.observe(&lines[line][index]) else { continue };
-            lines[line].truncate(index + 1);
-            lines.truncate(line + 1);
-            return Some(BrokenRule { line, violation });
-        }
-    }
-    None
 }
 
 /// Assigns records to script lines by timestamp.

@@ -4,6 +4,10 @@
 //! `key: value` lines. Every other block is a scene: its comments are the narration, and its other
 //! lines are steps in the language of lab 2's scripted scenarios.
 //!
+//! A scene whose narration starts with `faulty:` or `correct:` is only for that implementation. The
+//! steps of a faulty scene start with `#>`. That makes them comments, so students who play the
+//! script with their own code get the correct run.
+//!
 //! A demo is recorded with the Raft of the paper if its script allows that, so that one recording
 //! serves every course. Lines with the guard `prevote:` are only for playing it with other cores.
 
@@ -16,10 +20,50 @@ const SETUP_KEYWORDS: [&str; 8] =
     ["servers", "real", "voters", "mode", "disk", "replicate", "durable", "max_entries"];
 
 /// The keys allowed in the header.
-const HEADER_KEYS: [&str; 8] =
-    ["rule", "wrong", "mutant", "mode", "without", "harm", "paper", "lab"];
+const HEADER_KEYS: [&str; 9] =
+    ["rule", "wrong", "mutant", "mode", "without", "harm", "harm-rule", "paper", "lab"];
 
-/// A parsed demo script.
+/// One of the two implementations that play a demo.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Implementation {
+    /// The one with the bug.
+    Faulty,
+    /// The reference solution.
+    Correct,
+}
+
+impl Implementation {
+    /// Returns `faulty` or `correct`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Implementation::Faulty => "faulty",
+            Implementation::Correct => "correct",
+        }
+    }
+
+    /// Returns the script that this implementation plays: a demo's script without the scenes of
+    /// the other one.
+    pub fn script(self, text: &str) -> String {
+        let (own_tag, other_tag) = match self {
+            Implementation::Faulty => ("# faulty:", "# correct:"),
+            Implementation::Correct => ("# correct:", "# faulty:"),
+        };
+        let mut script = String::new();
+        for block in blocks(text).iter().filter(|block| !block[0].starts_with(other_tag)) {
+            for line in block {
+                if let Some(narration) = line.strip_prefix(own_tag) {
+                    script.push_str(&format!("#{narration}\n"));
+                } else {
+                    script.push_str(&format!("{}\n", line.strip_prefix("#> ").unwrap_or(line)));
+                }
+            }
+            script.push('\n');
+        }
+        script
+    }
+}
+
+/// A parsed demo script, with the scenes of one implementation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Story {
     /// The title, for example `Figure 8: replication to a majority is not enough`.
@@ -33,8 +77,10 @@ pub struct Story {
     /// The rules that the faulty implementation breaks earlier, but that this demo is not about,
     /// separated by spaces. They are not checked.
     pub ignored_rule: Option<String>,
-    /// The consequences of the bug.
-    pub consequences: String,
+    /// What the end of the faulty run shows.
+    pub harm: String,
+    /// The rule that states the harm, if there is one. The faulty run breaks it after `rule`.
+    pub harm_rule: Option<String>,
     /// The relevant section of the paper.
     pub paper_section: String,
     /// The lab test that covers this bug.
@@ -78,16 +124,21 @@ impl Line {
 }
 
 impl Story {
-    /// Parses a script.
+    /// Parses a script, with the scenes of the correct implementation.
     ///
     /// # Errors
     ///
     /// Returns an error if a header key is missing or unknown.
     pub fn parse(text: &str) -> anyhow::Result<Story> {
-        let lines: Vec<&str> = text.lines().map(str::trim).collect();
-        let mut blocks = lines.split(|line| line.is_empty()).filter(|block| !block.is_empty());
-        let mut story = parse_header(blocks.next().unwrap_or_default())?;
-        story.scenes = blocks.map(parse_scene).collect();
+        Story::parse_for(Implementation::Correct, text)
+    }
+
+    /// Like [`Story::parse`], with the scenes of this implementation.
+    pub fn parse_for(implementation: Implementation, text: &str) -> anyhow::Result<Story> {
+        let script = implementation.script(text);
+        let mut blocks = blocks(&script).into_iter();
+        let mut story = parse_header(&blocks.next().unwrap_or_default())?;
+        story.scenes = blocks.map(|block| parse_scene(&block)).collect();
         Ok(story)
     }
 
@@ -105,6 +156,13 @@ impl Story {
             RaftMode::Paper
         }
     }
+}
+
+/// Splits a script at its blank lines. No block is empty.
+fn blocks(text: &str) -> Vec<Vec<&str>> {
+    let lines: Vec<&str> = text.lines().map(str::trim).collect();
+    let blocks = lines.split(|line| line.is_empty()).filter(|block| !block.is_empty());
+    blocks.map(<[&str]>::to_vec).collect()
 }
 
 fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
@@ -129,6 +187,7 @@ fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
 
     let mode = fields.remove("mode");
     let ignored_rule = fields.remove("without");
+    let harm_rule = fields.remove("harm-rule");
     let mut take_field =
         |key: &str| fields.remove(key).with_context(|| format!("the script header has no `{key}`"));
     Ok(Story {
@@ -140,7 +199,8 @@ fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
             None => BugSource::Mutant(take_field("mutant")?),
         },
         ignored_rule,
-        consequences: take_field("harm")?,
+        harm: take_field("harm")?,
+        harm_rule,
         paper_section: take_field("paper")?,
         lab: take_field("lab")?,
         scenes: Vec::new(),

@@ -3,14 +3,14 @@
 //! Lines are at most 80 columns wide, and colour is never the only way information is conveyed.
 
 use super::recording::{BrokenRule, Recording};
-use super::story::{Line, Scene, Story};
+use super::story::{Implementation, Line, Scene, Story};
 use super::views::ClusterView;
 use crate::layout::{WIDTH, paragraph};
 use anstyle::{AnsiColor, Style};
 use std::ops::Range;
 use tracecheck::columns::Table;
 use tracecheck::schema::{Event, Kind, Node, Record, Stamp};
-use tracecheck::{ColumnOptions, Overall, Overwrites, Verdict};
+use tracecheck::{ColumnOptions, Overall, Overwrites, Verdict, Violation};
 
 /// The width of the marker and time columns of a table. The pages show the script's lines instead
 /// of times.
@@ -22,9 +22,11 @@ const INDENT: usize = 4;
 pub struct Demo<'a> {
     /// The name of the demo and of its script.
     pub name: &'a str,
-    /// The script with its narration.
+    /// The script with its narration, for the correct implementation.
     pub story: &'a Story,
-    /// The run of the faulty implementation, up to the violation.
+    /// The same for the faulty one. Their steps are equal up to the broken rule.
+    pub faulty_story: &'a Story,
+    /// The complete run of the faulty implementation.
     pub faulty: &'a Recording,
     /// The broken rule and the line at which it was broken.
     pub broken_rule: &'a BrokenRule,
@@ -39,7 +41,7 @@ impl Demo<'_> {
     pub fn pages(&self) -> Vec<String> {
         let mut pages = vec![self.title()];
         self.add_faulty_run(&mut pages);
-        pages.push(self.violation());
+        pages.push(self.harm());
         self.add_correct_run(&mut pages);
         pages.push(self.summary());
         pages
@@ -51,7 +53,7 @@ impl Demo<'_> {
             self.bold(&self.story.title),
             "=".repeat(self.story.title.chars().count())
         );
-        out.push_str("A faulty implementation and a correct one play the same script.\n\n");
+        out.push_str("A faulty implementation and a correct one face the same situation.\n\n");
         out.push_str(&labeled_paragraph("bug", &self.story.bug));
         let rule = tracecheck::rule(&self.story.rule);
         let rule = rule.map(|rule| format!("{}: {}", rule.id, rule.sentence)).unwrap_or_default();
@@ -82,28 +84,43 @@ impl Demo<'_> {
         format!("{text}.")
     }
 
-    /// Adds the scenes of the faulty implementation, up to the line at which the rule was broken.
+    /// Adds the scenes of the faulty implementation, and the broken rule after its scene.
     fn add_faulty_run(&self, pages: &mut Vec<String>) {
         let mut run = Run::start(self, Implementation::Faulty);
-        for mut scene in scenes(self.story) {
-            if scene.lines.start > self.broken_rule.line {
-                break;
-            }
-            scene.lines.end = scene.lines.end.min(self.broken_rule.line + 1);
+        for scene in scenes(self.faulty_story) {
+            let breaks_rule = scene.lines.contains(&self.broken_rule.line);
             pages.push(run.render_scene(scene));
+            if breaks_rule {
+                pages.push(self.violation());
+            }
         }
     }
 
-    /// Renders the broken rule, the records that prove the violation, and its consequences.
+    /// Renders the broken rule and the records that prove the violation.
     fn violation(&self) -> String {
         let violation = &self.broken_rule.violation;
-        let rule = format!(" rule {} is broken ", violation.rule.id);
-        let mut out = format!("{}\n\n", self.alarm(&format!("{:=^WIDTH$}", rule)));
+        let mut out = self.banner(&format!("rule {} is broken", violation.rule.id));
+        out.push_str(&self.explain(violation));
+        out.push_str("\nA test stops here. This run goes on, to show what the rule prevents.\n");
+        out
+    }
+
+    /// Renders what the rest of the faulty run has led to.
+    fn harm(&self) -> String {
+        let mut out = self.banner("the harm");
+        if let Some(id) = &self.story.harm_rule
+            && let Some(violation) = self.faulty.violation_of(id)
+        {
+            out.push_str(&format!("{}\n", self.explain(violation)));
+        }
+        out.push_str(&format!("{}\n", paragraph(&self.story.harm, "", "")));
+        out
+    }
+
+    fn explain(&self, violation: &Violation) -> String {
         let find = |at: Stamp| self.faulty.lines.iter().flatten().find(|record| record.at == at);
         let options = ColumnOptions { color: self.color, width: WIDTH, ..ColumnOptions::default() };
-        out.push_str(&tracecheck::explain_violation_with(violation, find, &options));
-        out.push_str(&format!("\n{}\n", paragraph(&self.story.consequences, "", "")));
-        out
+        tracecheck::explain_violation_with(violation, find, &options)
     }
 
     /// Adds the scenes of the correct implementation, starting with the first that differs.
@@ -112,11 +129,12 @@ impl Demo<'_> {
         let pairs = self.faulty.lines.iter().zip(&self.correct.lines);
         let common_lines = pairs.take_while(|(faulty, correct)| faulty == correct).count();
         let texts: Vec<&str> = self.story.lines().map(|line| line.text.as_str()).collect();
-        let mut out = format!("{}\n\n", self.heading("the correct implementation, same script"));
+        let mut out = format!("{}\n\n", self.heading("the correct implementation"));
         let common_steps = common_lines.saturating_sub(1);
         let line = texts.get(common_steps).copied().unwrap_or_default();
         let difference = match common_steps {
             0 => "The two runs differ from the very first step.".to_owned(),
+            1 => format!("The two runs differ from step 2 on: {line}"),
             common_steps => format!(
                 "The first {common_steps} steps cause the same events as before. The first \
                  difference is at step {}: {line}",
@@ -139,7 +157,7 @@ impl Demo<'_> {
     /// Compares what the two implementations did at the line where the rule was broken, and their
     /// resulting states.
     fn comparison(&self) -> String {
-        let Some(server) = self.culprit() else { return String::new() };
+        let server = self.broken_rule.node;
         let faulty = self.describe_critical_step(self.faulty, server);
         let correct = self.describe_critical_step(self.correct, server);
         if faulty == correct {
@@ -172,25 +190,19 @@ impl Demo<'_> {
             .filter(|record| record.at.node == node)
             .map(tracecheck::phrase)
             .collect();
-        format!("{}. State of {node}: {state}.", actions.join("; "))
-    }
-
-    /// Returns the server whose record broke the rule.
-    fn culprit(&self) -> Option<Node> {
-        Some(self.faulty.lines.get(self.broken_rule.line)?.last()?.at.node)
+        let actions = if actions.is_empty() { no_effect(verb) } else { &actions.join("; ") };
+        format!("{actions}. State of {node}: {state}.")
     }
 
     fn summary(&self) -> String {
-        let Demo { story, faulty, broken_rule: broken, correct, .. } = self;
+        let Demo { story, broken_rule, correct, .. } = self;
         let mut out = format!("{}\n\n", self.heading("summary"));
         let id = &story.rule;
 
-        let faulty_summary = format!(
-            "broke {} at step {}, after {} events",
-            broken.violation.rule.id,
-            broken.line,
-            faulty.event_count()
-        );
+        let mut faulty_summary = format!("broke {id} at step {}", broken_rule.line);
+        if let Some(harm_rule) = &story.harm_rule {
+            faulty_summary.push_str(&format!(", and later {harm_rule}"));
+        }
         out.push_str(&labeled_paragraph("faulty", &faulty_summary));
         out.push_str(&labeled_paragraph("correct", &describe_success(correct, id)));
         out.push('\n');
@@ -213,8 +225,9 @@ impl Demo<'_> {
         self.paint(Style::new().bold(), text)
     }
 
-    fn alarm(&self, text: &str) -> String {
-        self.paint(AnsiColor::Red.on_default().bold(), text)
+    fn banner(&self, text: &str) -> String {
+        let line = format!("{:=^WIDTH$}", format!(" {text} "));
+        format!("{}\n\n", self.paint(AnsiColor::Red.on_default().bold(), &line))
     }
 
     fn paint(&self, style: Style, text: &str) -> String {
@@ -278,24 +291,10 @@ fn scenes(story: &Story) -> Vec<NumberedScene<'_>> {
     scenes
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Implementation {
-    Faulty,
-    Correct,
-}
-
-impl Implementation {
-    fn name(self) -> &'static str {
-        match self {
-            Implementation::Faulty => "faulty",
-            Implementation::Correct => "correct",
-        }
-    }
-}
-
 /// The state of one implementation while its scenes are rendered.
 struct Run<'a> {
     demo: &'a Demo<'a>,
+    story: &'a Story,
     recording: &'a Recording,
     views: ClusterView,
     logs: Overwrites,
@@ -305,12 +304,13 @@ struct Run<'a> {
 impl<'a> Run<'a> {
     /// Applies the records before the first line.
     fn start(demo: &'a Demo<'a>, implementation: Implementation) -> Run<'a> {
-        let recording = match implementation {
-            Implementation::Faulty => demo.faulty,
-            Implementation::Correct => demo.correct,
+        let (story, recording) = match implementation {
+            Implementation::Faulty => (demo.faulty_story, demo.faulty),
+            Implementation::Correct => (demo.story, demo.correct),
         };
         let mut run = Run {
             demo,
+            story,
             recording,
             views: ClusterView::new(&recording.header),
             logs: Overwrites::default(),
@@ -337,7 +337,7 @@ impl<'a> Run<'a> {
     ) -> String {
         let demo = self.demo;
         let name = self.implementation.name();
-        let title = format!("{name} implementation, scene {number} of {}", demo.story.scenes.len());
+        let title = format!("{name} implementation, scene {number} of {}", self.story.scenes.len());
         let mut out = format!("{}\n\n", demo.heading(&title));
         if !scene.narration.is_empty() {
             out.push_str(&format!("{}\n\n", paragraph(&scene.narration, "", "")));
@@ -399,10 +399,20 @@ impl<'a> Run<'a> {
                 out.push_str(&format!("{}\n", paragraph(reason, "    holds: ", &" ".repeat(11))));
             }
             ("expect", None) => out.push_str("    holds\n"),
-            ("drop", _) => out.push_str("    the message is lost\n"),
-            _ if rows.is_empty() => out.push_str("    no effect\n"),
+            (verb, _) if rows.is_empty() => out.push_str(&format!("    {}\n", no_effect(verb))),
             _ => {}
         }
+    }
+}
+
+/// Describes a step that has no records to show.
+fn no_effect(verb: &str) -> &'static str {
+    match verb {
+        "drop" => "the message is lost",
+        "cut" => "the link fails",
+        "elect" => "not elected",
+        "change" => "refused",
+        _ => "no effect",
     }
 }
 

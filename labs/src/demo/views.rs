@@ -155,7 +155,7 @@ impl ClusterView {
             let terms: String = view.log.iter().map(|term| format!(" {term}")).collect();
             let log = format!("{snapshot}{terms}");
             let log = if log.is_empty() { " -" } else { &log };
-            line.push_str(&format!("log{log:<12}commit {}", state.commit_index));
+            line.push_str(&format!("log{log:<11} commit {}", state.commit_index));
         }
         line
     }

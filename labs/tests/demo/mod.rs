@@ -1,6 +1,8 @@
 //! Demos: their recordings match their scripts, and their texts fit a terminal.
 
-use labs::demo::{ClusterView, Recording, STORIES, Story, StoryFiles, offered, pages};
+use labs::demo::{
+    ClusterView, Implementation, Recording, STORIES, Story, StoryFiles, offered, pages,
+};
 use scenario::RaftMode;
 use std::process::{Command, Stdio};
 use tracecheck::Verdict;
@@ -14,21 +16,19 @@ fn story(files: &StoryFiles) -> Story {
     Story::parse(files.script).expect("the script is valid")
 }
 
+fn faulty_run(files: &StoryFiles) -> (Story, Recording) {
+    let story = Story::parse_for(Implementation::Faulty, files.script).expect("it is valid");
+    let recording = Recording::read(files.faulty, &story, story.ignored_rule.as_deref());
+    (story, recording.expect("the trace matches the script"))
+}
+
 #[test]
 fn only_the_faulty_implementation_breaks_the_rule() {
     for files in &STORIES {
         let story = story(files);
-        let faulty = Recording::read(files.faulty, &story, story.ignored_rule.as_deref())
-            .expect("the trace matches the script");
+        let (faulty_story, faulty) = faulty_run(files);
         let broken = faulty.broken_rule.as_ref().expect("a rule is broken");
         assert_eq!(broken.violation.rule.id, story.rule, "{}", files.name);
-        assert_eq!(
-            // The DS rules restate some of the others.
-            faulty.verdicts.failed().filter(|other| !other.rule.id.starts_with("DS")).count(),
-            1,
-            "{}: not exactly one broken rule",
-            files.name
-        );
         let correct =
             Recording::read(files.correct, &story, None).expect("the trace matches the script");
         assert_eq!(correct.verdicts.failed().next(), None, "{}", files.name);
@@ -38,7 +38,37 @@ fn only_the_faulty_implementation_breaks_the_rule() {
         // something to show.
         assert_eq!(correct.lines.len(), story.lines().count() + 1);
         assert!(broken.line < correct.lines.len() - 1, "{}", files.name);
-        assert_ne!(faulty.lines[broken.line], correct.lines[broken.line], "{}", files.name);
+        assert!(faulty.lines[..=broken.line] != correct.lines[..=broken.line], "{}", files.name);
+        // The demo compares the two runs at that step, so they must get there in the same way.
+        let mut pairs = faulty_story.lines().zip(story.lines()).take(broken.line);
+        assert_eq!(pairs.find(|(faulty, correct)| faulty != correct), None, "{}", files.name);
+    }
+}
+
+#[test]
+fn the_faulty_run_plays_on_to_the_harm() {
+    for files in &STORIES {
+        let (story, faulty) = faulty_run(files);
+        let broken = faulty.broken_rule.as_ref().expect("a rule is broken");
+        assert!(faulty.is_complete, "{}", files.name);
+        assert!(faulty.lines[broken.line + 1..].concat().len() > 1, "{}", files.name);
+        assert_eq!(story.lines().last().map(|line| line.verb()), Some("expect"), "{}", files.name);
+        // A deposed leader that goes on violates no safety property.
+        assert_eq!(story.harm_rule.is_none(), files.name == "one-way-cut", "{}", files.name);
+
+        let text = text(files, false);
+        let headings = [" is broken =", "-- faulty impl", " the harm =", "-- the correct impl"];
+        let positions = headings.map(|heading| text.rfind(heading).expect(heading));
+        assert!(positions.is_sorted(), "{}: {positions:?}", files.name);
+    }
+}
+
+#[test]
+fn a_student_plays_exactly_the_correct_run() {
+    let steps = |text: &str| labs::step::Script::parse(text).expect("it is a script").text();
+    for files in &STORIES {
+        let correct = Implementation::Correct.script(files.script);
+        assert_eq!(steps(files.script), steps(&correct), "{}", files.name);
     }
 }
 
@@ -128,10 +158,21 @@ fn server_views_include_logs_snapshots_and_disks() {
 fn recordings_of_other_scripts_are_rejected() {
     let [other, figure8, ..] = STORIES;
     let truncated_trace = &figure8.correct[..figure8.correct.len() - 400];
+    let stopped_trace = figure8.faulty.replace(r#""completed":true"#, r#""completed":false"#);
+    let other_harm = figure8.script.replace("harm-rule: L7", "harm-rule: E6");
+    let other_rule = figure8.script.replace("# rule: L3", "# rule: L7");
     let cases = [
         (
-            StoryFiles { faulty: figure8.correct, ..figure8 },
-            "the faulty implementation does not break L3",
+            StoryFiles { script: other_rule.leak(), ..figure8 },
+            "the faulty implementation does not break L7",
+        ),
+        (
+            StoryFiles { faulty: stopped_trace.leak(), ..figure8 },
+            "the faulty run stops before the end of its script",
+        ),
+        (
+            StoryFiles { script: other_harm.leak(), ..figure8 },
+            "the faulty implementation does not go on to break E6",
         ),
         (
             StoryFiles { correct: figure8.faulty, ..figure8 },
