@@ -49,6 +49,7 @@ fn main() -> std::process::ExitCode {
         view::questions::a_link_restores_the_selection_and_the_filters,
         view::questions::crosses_and_labels_stay_clear_of_other_lanes,
         view::questions::many_clients_get_a_row_each_with_the_counterexample_first,
+        view::questions::the_bars_of_a_long_run_have_complete_labels,
         view::questions::the_side_panel_has_no_json_digests_or_backticks,
         view::shards::the_page_shows_the_groups_and_highlights_the_failing_shard,
         view::shards::a_long_layout_is_drawn_completely,

@@ -206,6 +206,31 @@ pub(crate) fn many_clients_get_a_row_each_with_the_counterexample_first() {
     assert_eq!(browser.eval(is_marked), json!([true, false]));
 }
 
+pub(crate) fn the_bars_of_a_long_run_have_complete_labels() {
+    // There is a new leader every second.
+    let mut script = Script::started(3);
+    for term in 1..=30 {
+        let leader = if term % 2 == 0 { 1 } else { 2 };
+        script.later(term, |script| {
+            script.election(leader, 3, term);
+        });
+    }
+    let (mut browser, _cli) = open(&script.end());
+    let mut labels = |zoom: u32| -> Vec<String> {
+        let labels = browser.eval(&format!(
+            "(() => {{ const texts = []; showSummary(true); zoomTimeline({zoom}, runStart);
+                brush.fillText = (text) => texts.push(text); drawTimeline(); return texts; }})()"
+        ));
+        serde_json::from_value(labels).expect("a list of texts")
+    };
+
+    let whole_run = labels(1);
+    assert!(whole_run.iter().all(|label| !label.contains('…')), "{whole_run:?}");
+    let leader_count = whole_run.iter().filter(|label| label.starts_with('s')).count();
+    assert!(leader_count >= 29, "{whole_run:?}");
+    assert!(labels(8).contains(&"s2 leads term 1".to_owned()));
+}
+
 pub(crate) fn the_side_panel_has_no_json_digests_or_backticks() {
     let (mut browser, cli) = open(&overwritten_put());
     let all_panels =

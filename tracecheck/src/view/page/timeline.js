@@ -123,6 +123,16 @@ function styleOf(bar) {
 
 function hasUnknownOutcome(bar) { return bar.kind === "unknown" || bar.kind === "pending"; }
 
+/** Returns the ways to label a bar, longest first. Each is complete, because "s1 l…" says nothing. */
+function labelsOf({ kind, label, subject, term }) {
+  if (kind === "leader") return [label, `${subject} term ${term}`, `${subject} t${term}`, subject];
+  if (kind === "noLeader") return [label, "no leader", "none"];
+  if (kind === "fault") return [label, /^(cut off|receives nothing|cannot reach)/.test(label) ? "cut" : label.split(" ")[0]];
+  // An operation's label has its name, its call and, after an arrow, its result.
+  const call = label.split(" → ")[0], [name, verb = name] = call.split(" ");
+  return [label, call, call.slice(name.length + 1) || name, verb];
+}
+
 function drawBar(bar, y, tall) {
   const left = Math.max(namesWidth, timeToX(bar.start));
   const width = Math.max(2, Math.min(namesWidth + plotWidth(), timeToX(bar.end)) - left);
@@ -137,11 +147,16 @@ function drawBar(bar, y, tall) {
   brush.lineWidth = bar === period.bar ? 3 : 1;
   brush.setLineDash(hasUnknownOutcome(bar) ? [4, 3] : []);
   brush.strokeRect(left + 0.5, y + 0.5, width - 1, tall - 1);
-  if (width < 24 || tall < 10) return;
+  if (width < 12 || tall < 10) return;
 
   brush.font = `${tall < 16 ? 10 : 11.5}px ${FONT}`;
   brush.fillStyle = isFilled ? colours["on-term"] : colours.text;
-  brush.fillText(fitText(brush, bar.label, width - 7), left + 4, y + tall / 2 + 0.5);
+  for (const text of labelsOf(bar)) {
+    const margin = (width - brush.measureText(text).width) / 2;
+    if (margin < 1) continue;
+    brush.fillText(text, left + Math.min(margin, 4), y + tall / 2 + 0.5);
+    return;
+  }
 }
 
 /** Writes an operation of the counterexample next to its bar, if the bar is too short for it. */
