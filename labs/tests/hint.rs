@@ -34,9 +34,10 @@ fn scenarios(root: &Path) -> BTreeSet<String> {
     let sources = ["raft/tests/labs", "kvserver/tests/labs", "labs/projects"]
         .map(|folder| texts(&root.join(folder), ".rs"));
     let quoted = sources.iter().flatten().flat_map(|(_, text)| text.split('"').skip(1));
+    let list = StudentFiles::load(root).expect("the list of students' files");
     let is_name = |word: &&str| {
         let mut parts = word.split('_');
-        let lab = parts.next().is_some_and(|part| part.starts_with("lab") && part.len() > 3);
+        let lab = parts.next().is_some_and(|part| list.part(part).is_some());
         let has_number =
             parts.next().is_some_and(|part| part.len() == 2 && part.parse::<u8>().is_ok());
         lab && has_number && parts.next().is_some() && !word.contains(' ')

@@ -1,7 +1,7 @@
 //! Locks, leases and fencing. s1 is the lock server, and all other servers are workers.
 
 pub mod counter;
-pub mod service;
+pub mod locking;
 
 use counter::{Backend, Jobs};
 use protocol::{Node, Server};
@@ -23,8 +23,8 @@ pub fn start(node: Node) {
 /// Starts a server whose jobs and counters are behind `backend`.
 pub fn start_with(node: Node, backend: Backend) {
     if node.id() == LOCK_SERVER.into() {
-        tokio::spawn(service::lock_server(node));
+        tokio::spawn(locking::lock_server(node));
     } else {
-        tokio::spawn(service::worker(node, Jobs::new(backend)));
+        tokio::spawn(locking::worker(node, Jobs::new(backend)));
     }
 }

@@ -20,23 +20,23 @@ const STUBS_VAR: &str = "RAFTLAB_STUBS";
 /// Environment variable that lists the parts whose functions do nothing, as if a student had
 /// deleted the stub's line and returned anything that compiles.
 const DO_NOTHING_VAR: &str = "RAFTLAB_NOTHING";
-/// Lets `(&&&Zero::<T>(PhantomData)).value()` create a value of any type that can be decoded: zero,
+/// Lets `(&&&KitZero::<T>(PhantomData)).value()` create a value of any type that can be decoded: zero,
 /// false, an empty string, the first variant. A `Result` is `Ok`. Other types give `None`, because
 /// Rust tries the implementation with the most references first.
 const ZERO_VALUES: &str = r#"
-    struct Zero<T>(std::marker::PhantomData<T>);
-    fn zero<T: serde::de::DeserializeOwned>() -> T {
+    struct KitZero<T>(std::marker::PhantomData<T>);
+    fn kit_zero<T: serde::de::DeserializeOwned>() -> T {
         labrpc::decode(&[0; 64]).expect("zeros are not a value of this type")
     }
-    trait Value<T> { fn value(&self) -> Option<T>; }
-    impl<T: serde::de::DeserializeOwned, E> Value<std::result::Result<T, E>>
-        for &&Zero<std::result::Result<T, E>> {
-        fn value(&self) -> Option<std::result::Result<T, E>> { Some(Ok(zero())) }
+    trait KitValue<T> { fn value(&self) -> Option<T>; }
+    impl<T: serde::de::DeserializeOwned, E> KitValue<std::result::Result<T, E>>
+        for &&KitZero<std::result::Result<T, E>> {
+        fn value(&self) -> Option<std::result::Result<T, E>> { Some(Ok(kit_zero())) }
     }
-    impl<T: serde::de::DeserializeOwned> Value<T> for &Zero<T> {
-        fn value(&self) -> Option<T> { Some(zero()) }
+    impl<T: serde::de::DeserializeOwned> KitValue<T> for &KitZero<T> {
+        fn value(&self) -> Option<T> { Some(kit_zero()) }
     }
-    impl<T> Value<T> for Zero<T> { fn value(&self) -> Option<T> { None } }
+    impl<T> KitValue<T> for KitZero<T> { fn value(&self) -> Option<T> { None } }
 "#;
 
 /// The behaviour of the functions of unsolved parts.
@@ -63,7 +63,7 @@ pub(super) fn body(region: &Region, solution: &str) -> String {
         Some(output) if output == "!" || output.contains("impl ") => String::new(),
         Some(output) => format!(
             "{ZERO_VALUES}
-            if let Some(value) = (&&&Zero::<{output}>(std::marker::PhantomData)).value() {{
+            if let Some(value) = (&&&KitZero::<{output}>(std::marker::PhantomData)).value() {{
                 return value;
             }}"
         ),

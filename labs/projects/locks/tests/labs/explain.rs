@@ -44,8 +44,10 @@ impl Clue {
 }
 
 pub(crate) fn seconds(duration: Duration) -> String {
-    if duration < SECOND {
+    if duration <= SECOND {
         format!("{} ms", duration.as_millis())
+    } else if duration < 2 * SECOND {
+        format!("{:.2} s", duration.as_secs_f64())
     } else {
         format!("{:.1} s", duration.as_secs_f64())
     }
@@ -79,7 +81,7 @@ pub(crate) fn why_two_holders(world: &World, read: &Access, intrusion: &Access) 
     if let Some(fault) = server_fault_since(&state, now.saturating_sub(2 * RECOVERY)) {
         return fault;
     }
-    // The intruder's own requests are no news, even if they are late.
+    // The intruder's own requests explain nothing, even if they are late.
     let request = log.last_from(intrusion.worker).map(|call| call.method.as_str());
     late_request(&log, recently, |call| Some(call.method.as_str()) != request)
         .or_else(|| call_of_former_holder(&state, &log, intrusion, recently))
@@ -281,7 +283,7 @@ fn own_delay(world: &World, state: &State, waiter: Server) -> Option<Clue> {
             !access.is_accepted && world.now() < access.mark.time + HANDOVER
         }) =>
         {
-            "the counter kept rejecting its token"
+            "the counter had just rejected its token"
         }
         _ => return None,
     };
@@ -300,10 +302,14 @@ fn silent_rival(world: &World, state: &State, counter: &str, since: Duration) ->
         seconds(world.now() - fault.mark.time)
     );
     let also = server_fault_since(state, since).or_else(|| outdated_caller(world, state));
-    Some(clue(text, fault.mark, "it cannot release the lock").and(also.unwrap_or_default()))
+    Some(clue(text, fault.mark, "the fault").and(also.unwrap_or_default()))
 }
 
 fn missing_release(log: &CallLog, write: &Access) -> Option<Clue> {
+    if write.written.is_none() {
+        let text = format!("{} had read the counter, but had not written it", write.worker);
+        return Some(clue(text, write.mark, "no write follows"));
+    }
     let last_call = log.last_from(write.worker)?;
     let text = format!("{} had made no call since its write", write.worker);
     (last_call.sent.time < write.mark.time)
@@ -330,7 +336,8 @@ fn failed_call(log: &CallLog, since: Duration) -> Option<Clue> {
             text += ", and it had been repeated with other arguments";
         }
         Some(retry) if retry.sent.time < call.failure?.time + HANDOVER => {}
-        _ => text += ", and it had not been repeated within 1 s",
+        Some(_) => text += ", and it had not been repeated within 1 s",
+        None => text += ", and it had not been repeated",
     }
     Some(clue(text, call.failure?, "this call fails"))
 }

@@ -63,6 +63,12 @@ impl fmt::Display for Outage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let worker = self.worker;
         match self.fault {
+            Fault::WorkerDown if self.length.is_zero() => {
+                return write!(formatter, "{worker} restarts");
+            }
+            Fault::ServerDown if self.length.is_zero() => {
+                return write!(formatter, "{LOCK_SERVER} restarts");
+            }
             Fault::LostRequests => write!(formatter, "requests from and to {worker} are lost"),
             Fault::LostReplies => write!(formatter, "replies from and to {worker} are lost"),
             Fault::DelayedMessages => write!(formatter, "{worker}'s messages are held back"),
@@ -106,7 +112,9 @@ impl Lab {
         let mut rates = CallRates::default();
         cluster.sim.intercept(move |message| {
             let worker = worker_of(message)?;
-            rates.count(&*world.upgrade()?, worker, message);
+            let world = world.upgrade()?;
+            world.check_route(message);
+            rates.count(&world, worker, message);
             filters.borrow_mut().retain(|filter| filter.strong_count() > 0);
             filters.borrow().iter().find_map(|filter| filter.upgrade()?(worker, message))
         });
@@ -156,6 +164,7 @@ impl Lab {
         // rightly believe that the worker still needs its lock.
         let silences = matches!(fault, Fault::CutOff | Fault::WorkerPaused | Fault::WorkerDown);
         if silences && length > BRIEF {
+            self.restart_time_limits();
             self.endanger(&endangered, self.apply(outage)).await;
         } else {
             self.disturb(self.endanger(&endangered, self.apply(outage))).await;
@@ -202,6 +211,7 @@ impl Lab {
     /// Crashes a worker for good.
     pub(crate) fn kill(&self, worker: Server) {
         self.allow_recovery(1);
+        self.restart_time_limits();
         self.cluster.kill(worker);
     }
 
@@ -223,7 +233,7 @@ impl Lab {
 }
 
 impl World {
-    /// Raises the time limit to that for so many serious faults.
+    /// Raises the time limit to that for this many serious faults.
     pub(crate) fn allow_recovery(&self, faults: u32) {
         self.time_limit.set(self.time_limit.get().max(faults * RECOVERY));
     }
@@ -232,9 +242,12 @@ impl World {
     pub(crate) async fn disturb(&self, fault: impl Future<Output = ()>) {
         self.state.borrow_mut().disturbances += 1;
         fault.await;
-        let mut state = self.state.borrow_mut();
-        state.disturbances -= 1;
-        state.calm_since = self.now();
+        self.state.borrow_mut().disturbances -= 1;
+        self.restart_time_limits();
+    }
+
+    fn restart_time_limits(&self) {
+        self.state.borrow_mut().calm_since = self.now();
     }
 
     /// Lets these workers lose their locks during a fault, and use outdated ones soon after it.

@@ -2,8 +2,10 @@
 
 use crate::explain::{self, seconds};
 use crate::world::{Access, Level, Stage, State, TICK, World};
+use locks::LOCK_SERVER;
 use locks::counter::Request;
 use protocol::{NodeId, Server, Violation};
+use protocol_sim::Message;
 use std::time::Duration;
 use tracing::warn;
 
@@ -16,6 +18,7 @@ pub(crate) struct Requirement(&'static str, &'static str);
 
 const USAGE: Requirement =
     Requirement("usage", "For each job, a worker reads the counter, and writes its value plus 1.");
+const ROUTES: Requirement = Requirement("routes", "Workers call only the lock server.");
 const EXCLUSION: Requirement = Requirement(
     "exclusion",
     "A holder keeps its lock until its write has ended, unless a fault lasts longer than 1 s.",
@@ -48,6 +51,14 @@ impl World {
         let violation = Violation::new(format!("{node} {mistake}."));
         self.fail(USAGE, violation.shown_at(self.last_mark().stamp, "not allowed now"));
         None
+    }
+
+    /// Otherwise, a worker could be the real lock server, and escape the faults of s1.
+    pub(crate) fn check_route(&self, Message { from, to, .. }: &Message) {
+        if ![*from, *to].contains(&LOCK_SERVER.into()) {
+            let violation = Violation::new(format!("{from} called {to}, and both are workers."));
+            self.fail(ROUTES, violation.shown_at(self.last_mark().stamp, "this call"));
+        }
     }
 
     /// Checks an access that has been recorded, but has not taken effect yet.

@@ -12,10 +12,10 @@ use tracing::info;
 
 pub(crate) static GRANTED_FIRST: Procedure<(), Rule> = Procedure {
     name: "granted_first",
-    run: |_, ()| Box::pin(async { locks::service::granted_first() }),
+    run: |_, ()| Box::pin(async { locks::locking::granted_first() }),
 };
 pub(crate) static GRANTS_END: Procedure<(), Rule> =
-    Procedure { name: "grants_end", run: |_, ()| Box::pin(async { locks::service::grants_end() }) };
+    Procedure { name: "grants_end", run: |_, ()| Box::pin(async { locks::locking::grants_end() }) };
 
 /// The test's events. The first carries the student's rule.
 const SUBMITTED: &str = "Your rule";
@@ -23,7 +23,7 @@ const STRETCH_BEGINS: &str = "The stretch begins";
 const STRETCH_ENDS: &str = "The stretch ends";
 const MAX_REMOVED_SHOWN: usize = 4;
 
-/// Records the rule. Then each worker has a turn, so that the stretch holds nothing new.
+/// Records the rule. Then each worker has a turn, so that no event is new in the stretch.
 async fn begin(cluster: &Cluster, procedure: &Procedure<(), Rule>) -> Lab {
     let lab = Lab::start(cluster, Level::Fencing).await;
     let rule = serde_json::to_value(cluster.call(procedure, ()).await).expect("a rule is a string");

@@ -24,7 +24,7 @@ impl World {
         items[self.cluster.random(0..=items.len() as u64 - 1) as usize]
     }
 
-    /// Gives every worker so many jobs for `a`, whose writes take this many milliseconds.
+    /// Gives every worker this many jobs for `a`, whose writes take this many milliseconds.
     fn give_all(&self, count: usize, write_ms: RangeInclusive<u64>) {
         for worker in self.workers() {
             for _ in 0..count {
@@ -184,6 +184,8 @@ pub(crate) async fn fairness(cluster: Cluster) {
 
 pub(crate) async fn few_calls(cluster: Cluster) {
     let lab = Lab::start(&cluster, Level::Leases).await;
+    lab.hold_with_waiters(3 * SECOND).await;
+    lab.finish().await;
     for fault in [Fault::LostRequests, Fault::LostReplies] {
         lab.hold(S2, "a", QUICK).await;
         lab.give(S2, "a", QUICK);
@@ -204,9 +206,9 @@ pub(crate) async fn few_calls(cluster: Cluster) {
 pub(crate) async fn paused_holder(cluster: Cluster) {
     // Tokens are not checked, so that a run without them goes on until an update is lost.
     let lab = Lab::start(&cluster, Level::Leases).await;
-    lab.hold(S2, "a", SECOND).await;
+    lab.hold(S2, "a", 3 * SECOND).await;
     lab.give(S3, "a", QUICK);
-    sleep(lab.draw_ms(100..=900)).await;
+    sleep(lab.draw_ms(1_500..=2_500)).await;
     lab.inject(Fault::WorkerPaused.lasting(LONG, S2)).await;
     lab.finish().await;
 }

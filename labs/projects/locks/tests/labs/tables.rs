@@ -186,7 +186,7 @@ pub(crate) fn late_copies() -> Vec<Row> {
                     Arrival::HeldBy(holder) => format!("{holder} holds the lock"),
                 };
                 let description = format!(
-                    "After s2's job, {between}copies of one method's calls arrive while {when}."
+                    "After s2's job, {between}copies of the calls of its method {method} arrive while {when}."
                 );
                 rows.push(Row::new(description, move |cluster| async move {
                     let lab = Lab::start(&cluster, Level::Fencing).await;
