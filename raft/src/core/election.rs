@@ -14,6 +14,13 @@
 use super::{AppendArgs, AppendReply, Core, Effect, Req, VoteArgs, VoteReply};
 use super::{Index, Role, Server, Term, Timer};
 
+/// Your own fields, which every part of the core reaches as `self.own`. Declare them `pub(super)`.
+/// They start with their default values, also after a crash. `guided.rs` is not graded, so fields
+/// that you add there are lost. Tests hash the core, so use `BTreeMap` and `BTreeSet`: `HashMap`
+/// and `HashSet` do not implement `Hash`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct OwnState {}
+
 impl Core {
     // ---- Roles ----------------------------------------------------------------------------------
 
@@ -313,10 +320,3 @@ impl Core {
         Effect::SetTimer(Timer::Election, self.config.election_timeout.clone())
     }
 }
-
-/// Your own fields, which every part of the core reaches as `self.own`. Declare them `pub(super)`.
-/// They start with their default values, also after a crash. `guided.rs` is not graded, so fields
-/// that you add there are lost. Tests hash the core, so use `BTreeMap` and `BTreeSet`: `HashMap`
-/// and `HashSet` do not implement `Hash`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct OwnState {}

@@ -91,7 +91,7 @@ pub struct Core {
     transfer: Option<Transfer>,
     /// Proposals received during the transfer. They wait for its outcome.
     held: Vec<(u64, Vec<u8>)>,
-    /// Your own fields: `OwnState` at the end of `election.rs`. The kit never touches them.
+    /// Your own fields: `OwnState` at the top of `election.rs`. The kit never touches them.
     #[allow(dead_code, reason = "for students")]
     own: own_state::Own,
 }
