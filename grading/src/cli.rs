@@ -96,6 +96,8 @@ pub enum Command {
     /// Record each demo with its mutant and with the reference, or check that the recordings are up
     /// to date.
     Demos(DemosArguments),
+    /// Record the runs that the book's figures show, or check that they are up to date.
+    Runs(DemosArguments),
     /// Write the student-facing failure reports to grading/reports, or check that they are up to
     /// date.
     #[command(after_help = "Without --only, the command covers the mutants that have a report in \
@@ -318,7 +320,7 @@ pub struct ShrinkArguments {
     pub format: Format,
 }
 
-/// Options of `demos`.
+/// Options of `demos` and `runs`.
 #[derive(Debug, Args)]
 pub struct DemosArguments {
     /// Write nothing; fail if a recording is out of date.

@@ -32,6 +32,7 @@ pub mod paper;
 pub mod parallel;
 pub mod reports;
 pub mod results;
+pub mod runs;
 pub mod shrink;
 pub mod steps;
 pub mod store;

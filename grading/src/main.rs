@@ -17,6 +17,7 @@ fn main() -> ExitCode {
         Command::Explore(arguments) => explore::main(&arguments),
         Command::StoreMutants(arguments) => store::main(&arguments),
         Command::Demos(arguments) => demos::main(&arguments),
+        Command::Runs(arguments) => grading::runs::main(&arguments),
         Command::Reports(arguments) => reports::main(&arguments),
         Command::Shrink(arguments) => shrink::main(&arguments),
         Command::Page(arguments) => page::main(&arguments),

@@ -6,6 +6,7 @@ mod cli;
 mod columns;
 mod command;
 mod designs;
+mod figures;
 mod files;
 mod gaps;
 mod judging;

@@ -28,10 +28,6 @@ pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
             let table = tracecheck::reference::table(part);
             return table.with_context(|| format!("the trace format has no part `{part}`"));
         }
-        Some(("file", path)) => {
-            let bytes = files.get(path).with_context(|| format!("{path} does not exist"))?;
-            return Ok(format!("```python\n{}```\n", String::from_utf8_lossy(bytes)));
-        }
         _ => return Err(unknown_table_error(block_name)),
     };
     if rows.is_empty() {

@@ -63,9 +63,14 @@ fn check_parse_result<T>(parsed: Result<T, clap::Error>, words: &[&str]) -> Opti
 /// Validates a `cargo tracecheck` command. Its CLI is defined in a binary rather than a library, so
 /// this searches the source code.
 pub(super) fn check_tracecheck_command(words: &[&str]) -> Option<String> {
-    let folders = ["tracecheck/src/bin/tracecheck", "tracecheck/src/cli"];
+    let folders = [
+        "tracecheck/src/bin/tracecheck",
+        "tracecheck/src/bin/tracecheck/figure",
+        "tracecheck/src/cli",
+    ];
     let read = |folder| std::fs::read_dir(root().join(folder)).expect("the program has sources");
-    let sources = folders.into_iter().flat_map(read).flatten();
+    let sources =
+        folders.into_iter().flat_map(read).flatten().filter(|entry| entry.path().is_file());
     let texts: Vec<String> = sources
         .map(|entry| std::fs::read_to_string(entry.path()).expect("sources are UTF-8"))
         .collect();

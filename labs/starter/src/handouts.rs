@@ -82,11 +82,26 @@ pub(crate) fn adapt(
         }
         *bytes = text.into_bytes();
     }
+    remove_unused_figures(files);
+
     // Even without a course, the starter's commands must know its Raft.
     if course.is_some() || syllabus != Syllabus::default() {
         files.insert(syllabus::PATH.to_owned(), syllabus.to_text().into_bytes());
     }
     Ok(())
+}
+
+/// Removes the figures that no page shows, and their runs.
+fn remove_unused_figures(files: &mut Files) {
+    let pages =
+        files.iter().filter(|(path, _)| path.starts_with(BOOK_DIR) && path.ends_with(".md"));
+    let pages: String = pages.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
+    files.retain(|path, _| match path.strip_prefix(BOOK_DIR) {
+        Some(name) if name.starts_with("figures/") || name.starts_with("runs/") => {
+            pages.contains(name)
+        }
+        _ => true,
+    });
 }
 
 /// Removes the markers, and the passages between them that do not apply. `omitted` names the parts
@@ -185,9 +200,9 @@ fn is_row_about(omitted: &[&str], line: &str) -> bool {
     // Any other line belongs to the parts that it names, or whose chapters it links to.
     let words = line.split(|ch: char| !ch.is_ascii_alphanumeric());
     let mut parts: Vec<&str> = words.filter(|word| is_part_name(word)).collect();
-    if is_summary_entry {
-        parts.extend(omitted.iter().filter(|name| line.contains(&format!("({name}.md)"))));
-    }
+    // A row is about a chapter only if it begins with the link.
+    let subject = if is_summary_entry { line } else { line.split('|').nth(1).unwrap_or_default() };
+    parts.extend(omitted.iter().filter(|name| subject.contains(&format!("({name}.md)"))));
     if line.contains(PROJECT_CHAPTER) {
         parts.push(PART_BEFORE_PROJECT);
     }

@@ -7,6 +7,7 @@
 //! determines the code, in the order 1, 2, 3, 0.
 
 mod explain;
+mod figure;
 mod heartbeats;
 mod linearizable;
 mod log;
@@ -83,8 +84,8 @@ enum Command {
     Shard(shard::Args),
     /// Show trace statistics. Exit codes: 0 success, 2 unreadable input, 3 truncated trace.
     Stats(stats::Args),
-    /// Export a trace for ShiViz or as OpenTelemetry spans. Exit codes: 0 success, 2 unreadable
-    /// input, 3 truncated trace.
+    /// Export a trace for ShiViz or as OpenTelemetry spans, or draw a part of it as an SVG figure.
+    /// Exit codes: 0 success, 2 unreadable input or too large a figure, 3 truncated trace.
     Export(view::ExportArgs),
     /// List the rules, and the families of events that each one reads.
     Rules,

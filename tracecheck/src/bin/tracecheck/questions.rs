@@ -79,13 +79,13 @@ pub(crate) fn parse_op(text: &str) -> anyhow::Result<Op> {
 /// A whole run, in memory.
 pub(crate) struct Run {
     name: String,
-    header: Header,
+    pub(crate) header: Header,
     /// The names of its servers, if it has steps, which choose their own.
     own_names: Option<Vec<String>>,
     step_lines: Option<Rc<StepLines>>,
-    records: Vec<Record>,
+    pub(crate) records: Vec<Record>,
     /// `Unknown` if the trace ends in the middle of a line.
-    status: Status,
+    pub(crate) status: Status,
 }
 
 impl Run {
@@ -132,7 +132,7 @@ impl Run {
         Ok(Run { name, header, own_names, step_lines: step_names::current(), records, status })
     }
 
-    fn inquiry(&self) -> Inquiry<'_> {
+    pub(crate) fn inquiry(&self) -> Inquiry<'_> {
         // Another run may have been loaded since.
         step_names::set(self.step_lines.clone());
         Inquiry::new(&self.header, &self.records)

@@ -2,6 +2,7 @@
 //! tools.
 
 use crate::Status;
+use crate::figure::{self, Kind};
 use crate::files::InputError;
 use crate::input::name_of_run;
 use crate::linearizable::{self, Detail, HistoryOptions};
@@ -60,11 +61,13 @@ pub(crate) struct ExportArgs {
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<String>,
     /// Output format.
-    #[arg(long, value_name = "TOOL", default_value = "shiviz")]
+    #[arg(long, value_name = "FORMAT", default_value = "shiviz")]
     r#for: ExportFormat,
     /// Output file; written next to the trace by default.
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
+    #[command(flatten)]
+    figure: figure::Options,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -73,6 +76,12 @@ enum ExportFormat {
     Shiviz,
     /// OpenTelemetry spans that follow each operation from its client to every disk.
     Otlp,
+    /// An SVG space-time diagram of a stretch of the run, without heartbeats.
+    Diagram,
+    /// An SVG figure of the servers' logs at one moment.
+    Logs,
+    /// An SVG figure of the clients' operations.
+    History,
 }
 
 /// A page, and what the command reports about it.
@@ -242,7 +251,13 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
     let extension = match args.r#for {
         ExportFormat::Shiviz => "shiviz.log",
         ExportFormat::Otlp => "otlp.json",
+        ExportFormat::Diagram => return export_figure(Kind::Diagram, "diagram.svg", args, out),
+        ExportFormat::Logs => return export_figure(Kind::Logs, "logs.svg", args, out),
+        ExportFormat::History => return export_figure(Kind::History, "history.svg", args, out),
     };
+    if args.figure != figure::Options::default() {
+        bail!("these options apply only to figures; add --for diagram, logs or history");
+    }
     let target = output_path(&args.files, args.output.as_deref(), extension)?;
     let opened = Trace::new(&args.files).and_then(|trace| Ok((trace.header()?, trace)));
     let (header, trace) = match opened {
@@ -253,10 +268,31 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
         }
     };
 
-    match args.r#for {
-        ExportFormat::Shiviz => export_shiviz(&trace, &target, out),
-        ExportFormat::Otlp => export_spans(Spans::of_run(&header.run), &trace, &target, out),
+    if args.r#for == ExportFormat::Otlp {
+        export_spans(Spans::of_run(&header.run), &trace, &target, out)
+    } else {
+        export_shiviz(&trace, &target, out)
     }
+}
+
+fn export_figure(
+    kind: Kind,
+    extension: &str,
+    args: &ExportArgs,
+    out: &mut Output,
+) -> anyhow::Result<Status> {
+    let target = output_path(&args.files, args.output.as_deref(), extension)?;
+    let run = match Run::load(&args.files) {
+        Ok(run) => run,
+        Err((problem, status)) => {
+            print_error(&problem);
+            return Ok(status);
+        }
+    };
+    let svg = figure::draw(kind, &run, &args.figure).context("cannot draw the figure")?;
+    fs::write(&target, svg).with_context(|| write_error_message(&target))?;
+    out.line(&format!("Wrote {}", target.display()))?;
+    Ok(run.status)
 }
 
 fn export_shiviz(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::Result<Status> {
