@@ -153,17 +153,13 @@ pub fn json_schema() -> Value {
     })
 }
 
-/// Returns a table of the book in Markdown: `header`, `record`, `state`, `families`, `fields`,
-/// `types`, `additions`, or the events of a family such as `etrace`.
+/// Returns a table of the book in Markdown: `header`, `record`, `state`, `types`, `additions`, or the
+/// events of a family such as `etrace`.
 pub fn table(name: &str) -> Option<String> {
     let (titles, rows): (_, Vec<[String; 3]>) = match name {
         "header" => (["field", "type", "meaning"], field_rows(&Field::from_table(fields::HEADER))),
         "record" => (["field", "type", "meaning"], field_rows(&Field::from_table(fields::RECORD))),
         "state" => (["field", "type", "meaning"], field_rows(&Field::from_table(fields::STATE))),
-        "fields" => (["field", "type", "meaning"], body_field_rows()),
-        "families" => {
-            (["family", "contents", "events"], Trace::ALL.iter().map(family_row).collect())
-        }
         "additions" => {
             (["name", "meaning", "fields"], KitEvent::KINDS.iter().map(addition_row).collect())
         }
@@ -185,26 +181,6 @@ pub fn table(name: &str) -> Option<String> {
 fn field_rows(fields: &[Field]) -> Vec<[String; 3]> {
     let row = |it: &Field| [format!("`{}`", it.name), it.describe_type(), it.meaning.to_owned()];
     fields.iter().map(row).collect()
-}
-
-/// Returns a row for each distinct field of all events.
-fn body_field_rows() -> Vec<[String; 3]> {
-    let mut rows = Vec::new();
-    for action in Action::ALL {
-        for mut field in Entry::of(*action).fields {
-            // The tables of events show where a field is optional.
-            field.is_optional = false;
-            rows.extend(field_rows(&[field]));
-        }
-    }
-    rows.sort();
-    rows.dedup();
-    rows
-}
-
-fn family_row(family: &Trace) -> [String; 3] {
-    let count = Action::ALL.iter().filter(|action| action.trace() == *family).count();
-    [format!("`{}`", family.name()), family.contents().to_owned(), count.to_string()]
 }
 
 fn addition_row(kind: &KitEventKind) -> [String; 3] {
