@@ -142,3 +142,33 @@ fn text_of_users_stays_text() {
     assert!(svg.contains("&lt;b&gt;&amp;amp;") && !svg.contains("<b>"), "{svg}");
     assert!(!svg.contains(['\u{1}', '\u{ffff}']), "{svg}");
 }
+
+#[test]
+fn history_keeps_running_operations_open_and_apart() {
+    let cli = Cli::new();
+    let operation = |kind: &str, action: &str, value: u8, process: u8| {
+        format!("{{:type :{kind}, :f :{action}, :value {value}, :process {process}}}\n")
+    };
+    let lines = [
+        operation("invoke", "write", 1, 0),
+        operation("invoke", "write", 2, 1),
+        operation("info", "write", 2, 1),
+        operation("invoke", "write", 3, 2),
+        operation("ok", "write", 3, 2),
+        operation("ok", "write", 1, 0),
+    ];
+    let trace = cli.file("history.edn", lines.concat());
+    let svg = export(&cli, trace.as_ref(), &["--for", "history", "--from", "4"]).expect("it fits");
+
+    let bars = Vec::from_iter(svg.lines().filter(|line| line.contains("fill-tint1 ")));
+    let is_open = Vec::from_iter(bars.iter().map(|bar| bar.contains("dasharray")));
+    assert_eq!(is_open, [false, true, false], "{svg}");
+}
+
+#[test]
+fn message_with_one_end_outside_is_shown_as_an_event() {
+    let cli = Cli::new();
+    let trace = book().join("runs/lost-messages.jsonl");
+    let svg = export(&cli, &trace, &["--for", "diagram", "--node", "s1"]).expect("it fits");
+    assert!(svg.contains(">← c1 add()<") && svg.contains(">→ c1 add reply<"), "{svg}");
+}

@@ -2,8 +2,8 @@
 //! tests and the book. It hides the rest of the kit, and opens the kit's files read-only.
 //!
 //! - Choice: the settings name the kit's paths, and are the same for each part of a course.
-//! - Reason: whatever students add is visible and writable, and the next part does not replace
-//!   their edits.
+//! - Reason: files that students add next to theirs, and new folders, are visible and writable, and
+//!   the next part does not replace their edits.
 //! - Rejected: locking whole crates, with exceptions. Students could not add a file next to theirs,
 //!   because VS Code creates none in a read-only folder.
 

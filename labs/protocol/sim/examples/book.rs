@@ -169,7 +169,7 @@ impl Model for Register {
     }
 }
 
-/// c1 writes to s1, from which c2 reads. c3 reads from s2, which nobody has told.
+/// c1 writes to s1, from which c2 reads. c3 reads from s2, which has not received the write.
 async fn lagging_copy(cluster: Cluster) {
     for (delay_ms, server, value) in [(0, S1, Some(1)), (1, S1, None), (20, S2, None)] {
         cluster.client(async move |node| {

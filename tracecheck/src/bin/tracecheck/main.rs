@@ -85,7 +85,8 @@ enum Command {
     /// Show trace statistics. Exit codes: 0 success, 2 unreadable input, 3 truncated trace.
     Stats(stats::Args),
     /// Export a trace for ShiViz or as OpenTelemetry spans, or draw a part of it as an SVG figure.
-    /// Exit codes: 0 success, 2 unreadable input or too large a figure, 3 truncated trace.
+    /// Exit codes: 0 success, 2 unreadable input or a figure that is too large, 3 truncated
+    /// trace.
     Export(view::ExportArgs),
     /// List the rules, and the families of events that each one reads.
     Rules,

@@ -78,7 +78,7 @@ pub(crate) fn parse_op(text: &str) -> anyhow::Result<Op> {
 
 /// A whole run, in memory.
 pub(crate) struct Run {
-    name: String,
+    pub(crate) name: String,
     pub(crate) header: Header,
     /// The names of its servers, if it has steps, which choose their own.
     own_names: Option<Vec<String>>,

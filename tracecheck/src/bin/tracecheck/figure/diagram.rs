@@ -6,13 +6,12 @@ use super::svg::{Anchor, Canvas, Color, Point, Stroke, label_size, wrap};
 use crate::questions::Run;
 use anyhow::{bail, ensure};
 use std::collections::{BTreeMap, BTreeSet};
-use tracecheck::answers::Inquiry;
 use tracecheck::schema::{Event, Node, Record};
 use tracecheck_judge::placement::{Placement, placement};
 
 const MAX_ROWS: usize = 30;
 const MAX_LANES: usize = 7;
-/// The width that the lanes share, unless they are so many that each gets only the minimum.
+/// The width that the lanes share, unless there are so many that each gets only the minimum.
 const LANES_WIDTH: i32 = 660;
 const LANE_WIDTHS: (i32, i32) = (140, 280);
 const TIME_WIDTH: i32 = 84;
@@ -125,14 +124,18 @@ fn select(run: &Run, selection: &Selection<'_>) -> Vec<Item> {
         {
             continue;
         }
-        let label = label(&inquiry, position, record);
+        let label = label(&inquiry.phrase(position), record, selection);
         if !selection.includes_label(&label) {
             continue;
         }
 
-        let Some(to) = receiver(&record.event) else {
-            // An arrow stands for its arrival, or for its loss.
-            let has_arrow = is_arrival(&record.event) && inquiry.causes[position].is_some();
+        let Some(to) = receiver(&record.event).filter(|to| selection.includes_node(*to)) else {
+            // An arrow stands for an arrival only if its send is in the figure.
+            let send = inquiry.causes[position].map(|sent| &run.records[sent]);
+            let has_arrow = is_arrival(&record.event)
+                && send.is_some_and(|send| {
+                    selection.includes_time(send) && selection.includes_node(send.at.node)
+                });
             if !has_arrow && !is_bookkeeping(&record.event) {
                 items.push(Item::Event { node, position, label });
             }
@@ -143,7 +146,7 @@ fn select(run: &Run, selection: &Selection<'_>) -> Vec<Item> {
         if fates.is_empty() {
             fates.push(if lost.contains(&position) { Fate::Lost } else { Fate::Unknown });
         }
-        for fate in fates.into_iter().filter(|_| selection.includes_node(to)) {
+        for fate in fates {
             let label = label.clone();
             items.push(Item::Message(Message { from: node, to, label, sent: position, fate }));
         }
@@ -174,11 +177,11 @@ fn is_bookkeeping(event: &Event) -> bool {
     )
 }
 
-/// Returns a record's phrase, without the receiver, which its arrow shows.
-fn label(inquiry: &Inquiry<'_>, position: usize, record: &Record) -> String {
-    let phrase = inquiry.phrase(position);
-    let prefix = receiver(&record.event).map(|to| format!("→ {to} ")).unwrap_or_default();
-    phrase.strip_prefix(&prefix).unwrap_or(&phrase).trim_start_matches("✗ ").to_owned()
+/// Returns a record's phrase, without the receiver if an arrow shows it.
+fn label(phrase: &str, record: &Record, selection: &Selection<'_>) -> String {
+    let to = receiver(&record.event).filter(|to| selection.includes_node(*to));
+    let prefix = to.map(|to| format!("→ {to} ")).unwrap_or_default();
+    phrase.strip_prefix(&prefix).unwrap_or(phrase).trim_start_matches("✗ ").to_owned()
 }
 
 struct Layout {

@@ -83,7 +83,7 @@ impl Log {
 
     fn status(&self) -> String {
         match self.state {
-            _ if self.is_down => "down".to_owned(),
+            _ if self.is_down => "down; this was its log before the crash".to_owned(),
             Some(state) => format!("{} in term {}", role_name(state.role), state.term),
             None => String::new(),
         }
@@ -95,7 +95,7 @@ fn describe_voters(voters: &[Server], outgoing: &[Server]) -> String {
     if outgoing.is_empty() {
         format!("voters {}", list(voters))
     } else {
-        format!("voters {}, and before {}", list(voters), list(outgoing))
+        format!("voters {}, old voters {}", list(voters), list(outgoing))
     }
 }
 
@@ -163,8 +163,8 @@ pub(super) fn draw(run: &Run, selection: &Selection<'_>) -> anyhow::Result<Canva
     let columns = columns(&logs);
     ensure!(
         logs.len() <= MAX_SERVERS && columns.len() <= MAX_COLUMNS,
-        "the logs are too large to read: {} servers need {} columns, and a figure holds \
-         {MAX_SERVERS} and {MAX_COLUMNS}. Choose fewer servers with --node, or another time with --to",
+        "the logs are too large to read: {} servers need {} columns, and a figure holds at most \
+         {MAX_SERVERS} servers and {MAX_COLUMNS} columns. Choose fewer servers with --node, or another time with --to",
         logs.len(),
         columns.len()
     );

@@ -12,8 +12,8 @@ use crate::log::{parse_names, parse_time};
 use crate::questions::Run;
 use anyhow::bail;
 use std::collections::BTreeSet;
-use tracecheck::read::{NS_PER_LINE, TRACING_KIT};
-use tracecheck::schema::{Node, Record};
+use tracecheck::read::{NS_PER_LINE, TRACING_KIT, time_or_line};
+use tracecheck::schema::{Node, Record, step_names};
 
 /// The heading of these options in the help.
 const HEADING: &str = "Options for figures";
@@ -33,10 +33,10 @@ pub(crate) struct Options {
     /// example `vote,leader`. Letter case is ignored.
     #[arg(long, value_delimiter = ',', value_name = "TEXTS", help_heading = HEADING)]
     only: Vec<String>,
-    /// Leave out those whose label contains one of these texts.
+    /// Hide the events, messages or operations whose label contains one of these texts.
     #[arg(long, value_delimiter = ',', value_name = "TEXTS", help_heading = HEADING)]
     hide: Vec<String>,
-    /// Alternative text, which screen readers read [default: the kind of figure and the run's name].
+    /// Alternative text, which screen readers read [default: the kind of figure and the file's name].
     #[arg(long, value_name = "TEXT", help_heading = HEADING)]
     alt: Option<String>,
 }
@@ -53,10 +53,17 @@ pub(crate) fn draw(kind: Kind, run: &Run, options: &Options) -> anyhow::Result<S
     let selection = Selection::new(run, options)?;
     let (canvas, name) = match kind {
         Kind::Diagram => (diagram::draw(run, &selection)?, "Space-time diagram"),
+        Kind::Logs
+            if options.from.is_some() || !options.only.is_empty() || !options.hide.is_empty() =>
+        {
+            bail!(
+                "logs show one moment, so remove --from, --only and --hide, and choose it with --to"
+            )
+        }
         Kind::Logs => (logs::draw(run, &selection)?, "The servers' logs"),
         Kind::History => (history::draw(run, &selection)?, "The clients' operations"),
     };
-    let default_alt = format!("{name} of the run {}", run.header.run.name);
+    let default_alt = format!("{name} of {}", run.name);
     Ok(canvas.finish(options.alt.as_ref().unwrap_or(&default_alt)))
 }
 
@@ -95,7 +102,15 @@ impl<'a> Selection<'a> {
 
     /// Returns a record's time in the unit of `--from` and `--to`.
     fn time(&self, record: &Record) -> u64 {
-        if self.has_line_numbers { record.t_ns.saturating_mul(NS_PER_LINE) } else { record.t_ns }
+        if self.has_line_numbers {
+            record.t_ns.saturating_mul(NS_PER_LINE)
+        } else {
+            time_or_line(record)
+        }
+    }
+
+    fn is_after_start(&self, record: &Record) -> bool {
+        self.options.from.is_none_or(|from| self.time(record) >= from)
     }
 
     fn is_before_end(&self, record: &Record) -> bool {
@@ -103,7 +118,7 @@ impl<'a> Selection<'a> {
     }
 
     fn includes_time(&self, record: &Record) -> bool {
-        self.options.from.is_none_or(|from| self.time(record) >= from) && self.is_before_end(record)
+        self.is_after_start(record) && self.is_before_end(record)
     }
 
     fn includes_node(&self, node: Node) -> bool {
@@ -112,7 +127,7 @@ impl<'a> Selection<'a> {
 
     fn includes_label(&self, label: &str) -> bool {
         let label = label.to_lowercase();
-        let is_in_label = |text: &String| label.contains(&text.to_lowercase());
+        let is_in_label = |text: &String| !text.is_empty() && label.contains(&text.to_lowercase());
         let Options { only, hide, .. } = self.options;
         (only.is_empty() || only.iter().any(is_in_label)) && !hide.iter().any(is_in_label)
     }
@@ -130,6 +145,9 @@ impl<'a> Selection<'a> {
     fn format_time(&self, record: &Record) -> String {
         if self.has_line_numbers {
             return format!("line {}", record.t_ns);
+        }
+        if step_names::current().is_some_and(|steps| !steps.has_times) {
+            return format!("line {}", time_or_line(record) / NS_PER_LINE);
         }
         let ms = record.t_ns / 1_000_000;
         format!("{}.{:03} s", ms / 1_000, ms % 1_000)
