@@ -52,10 +52,10 @@ SlurmdPidFile=$state/node.pid
 MailProg=/bin/true
 ProctrackType=proctrack/linuxproc
 SelectType=select/cons_tres
-SelectTypeParameters=CR_CPU
-# Two tasks run at once, however many processors there are.
+SelectTypeParameters=CR_CPU_Memory
+# Two tasks run at once, regardless of this machine's processors and memory.
 SlurmdParameters=config_overrides
-NodeName=node NodeAddr=127.0.0.1 CPUs=8
+NodeName=node NodeAddr=127.0.0.1 CPUs=8 RealMemory=65536
 PartitionName=all Nodes=node Default=YES
 END
 mungekey --create --keyfile "$state/munge.key"
