@@ -513,3 +513,55 @@ fn documents_refer_to_existing_files_and_aliases() {
     }
     assert_no_problems(problems);
 }
+
+/// The page that lists the environment variables that users may set.
+const VARIABLES_PAGE: &str = "labs/PLATFORMS.md";
+
+/// Returns the names of the kit's environment variables that occur in a text.
+fn variables_in(text: &str) -> BTreeSet<String> {
+    const PREFIX: &str = "RAFTLAB_";
+    let is_in_name = |ch: &char| ch.is_ascii_uppercase() || ch.is_ascii_digit() || *ch == '_';
+    let mut variables = BTreeSet::new();
+    for rest in text.split(PREFIX).skip(1) {
+        let suffix: String = rest.chars().take_while(is_in_name).collect();
+        if !suffix.is_empty() {
+            variables.insert(format!("{PREFIX}{suffix}"));
+        }
+    }
+    variables
+}
+
+/// A variable is internal if a comment with that word names it, or is directly above a use of it.
+#[test]
+fn environment_variables_are_documented_or_internal() {
+    let mut used = BTreeSet::new();
+    let mut explained = BTreeSet::new();
+    for (_, text) in text_files().into_iter().filter(|(name, _)| !name.ends_with(".md")) {
+        let mut is_internal = false;
+        for line in text.lines().map(str::trim_start) {
+            let is_comment = line.starts_with("//") || line.starts_with("# ");
+            if is_comment && line.to_lowercase().contains("internal") {
+                is_internal = true;
+            }
+            used.extend(variables_in(line));
+            if is_internal {
+                explained.extend(variables_in(line));
+            }
+            if !is_comment {
+                is_internal = false;
+            }
+        }
+    }
+    assert!(used.len() > 20, "the tidy test found almost no variables");
+
+    let documented = variables_in(&String::from_utf8_lossy(&files()[VARIABLES_PAGE]));
+    explained.extend(documented.iter().cloned());
+    let mut problems = Vec::new();
+    for name in used.difference(&explained) {
+        problems.push(format!("{name}: add it to {VARIABLES_PAGE}, or comment it as internal"));
+    }
+    for name in documented.difference(&used) {
+        problems.push(format!("{VARIABLES_PAGE} lists {name}, which nothing uses"));
+    }
+    assert_no_problems(problems);
+}

@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 const DRAFTS_PATH: &str = "grading/drafts.toml";
-/// The environment variable that lists the switches that are on.
+/// The internal environment variable that lists the switches that are on.
 const SWITCHES_VAR: &str = "RAFTLAB_SWITCHES";
 
 /// A step of a chapter.

@@ -13,7 +13,7 @@ use std::sync::{Condvar, Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-/// Set for a process that only runs [`race_first_waits`].
+/// Internal: set for a process that only runs [`race_first_waits`].
 const FIRST_WAITS_VAR: &str = "RAFTLAB_FIRST_WAITS";
 
 fn main() -> ExitCode {

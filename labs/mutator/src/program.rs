@@ -9,13 +9,13 @@ use std::fmt::Write;
 use std::ops::Range;
 use syn::visit::{self, Visit};
 
-/// The environment variable that selects a mutant by its 1-based number. If it is not set, the
-/// program behaves like the original.
+/// The internal environment variable that selects a mutant by its 1-based number. If it is not set,
+/// the program behaves like the original.
 pub const MUTANT_VAR: &str = "RAFTLAB_MUTANT";
 
-/// The environment variable that holds the path of a coverage file. If it is set and [`MUTANT_VAR`]
-/// is [`PROBE`], the program behaves like the original and appends a line to the file for each
-/// block it enters, containing the source path and the block number.
+/// The internal environment variable that holds the path of a coverage file. If it is set and
+/// [`MUTANT_VAR`] is [`PROBE`], the program behaves like the original and appends a line to the
+/// file for each block it enters, containing the source path and the block number.
 pub const COVERAGE_VAR: &str = "RAFTLAB_REACHED";
 /// A reserved number that matches no mutant.
 pub const PROBE: usize = 1_000_000_000;

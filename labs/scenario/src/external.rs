@@ -23,10 +23,10 @@ pub use crate::running::early_end::{Quote, breach, end_run, give_up};
 
 /// The environment variable with the command that starts the external core.
 pub const COMMAND_VAR: &str = "RAFTLAB_CORE";
-/// The environment variable that is set if the user gave the command with `--core`. The commands
-/// that reports suggest then need that option too.
+/// The internal environment variable that is set if the user gave the command with `--core`. The
+/// commands that reports suggest then need that option too.
 pub const OPTION_VAR: &str = "RAFTLAB_CORE_OPTION";
-/// The environment variable with the grader's secret for [`Sample::Secret`].
+/// The internal environment variable with the grader's secret for [`Sample::Secret`].
 pub const SAMPLE_VAR: &str = "RAFTLAB_CORE_SAMPLE";
 /// The Cargo feature that adds support for external cores to a test program.
 pub const FEATURE: &str = "raft-labs/external";

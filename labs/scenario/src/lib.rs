@@ -79,21 +79,8 @@ pub use tracecheck::UNGRADED_RULES;
 ///
 /// By default it behaves like any Rust test binary and supports filters, `--exact`, `--list` and
 /// `--test-threads`. Each scenario runs with seeds 0 to 9. The first seed runs twice and must
-/// produce the same trace both times. Environment variables change this:
-///
-/// - `RAFTLAB_SEEDS=n` runs seeds 0 to n−1; `RAFTLAB_SEED=s` runs only seed s.
-/// - `RAFTLAB_PATIENCE=n` prints a notice to standard error when a run takes longer than n seconds
-///   of real time (default 20).
-/// - `RAFTLAB_LONGEST=n` limits every run to n seconds of virtual time.
-/// - `RAFTLAB_STILL=n` abandons a run that has used no CPU time for n seconds of real time (default
-///   60), and retries it once with no other runs in parallel.
-/// - `RAFTLAB_TURN=n` limits each turn of a server's code to n ms of CPU time (default 3,000).
-///   Between turns, for example during an exploration, the limit is 40 times as high.
-/// - `RAFTLAB_HASHES=FILE` appends a line for each run to FILE: scenario, seed, number of events
-///   and hash of the trace.
-/// - `RAFTLAB_ONE_PROCESS=1` runs the tests in this process, as debuggers require. By default they
-///   run in a supervised child process.
-/// - `RAFTLAB_UNPROTECTED=1` gives runs access to real clocks and real randomness.
+/// produce the same trace both times. `labs/PLATFORMS.md` lists the environment variables that
+/// change the seeds and the limits.
 ///
 /// With `--raftlab` as the first argument, the program serves `cargo labs` and the grader, and
 /// prints one JSON object per line.

@@ -1,5 +1,5 @@
 //! Black-box tests for the harness. This binary has two roles: it is the test suite, and it is also
-//! a fake scenario suite that the tests launch with `RAFTLAB_FAKE` set.
+//! a fake scenario suite that the tests launch with the internal variable `RAFTLAB_FAKE` set.
 
 #[macro_use]
 extern crate scenario_fixtures;

@@ -16,8 +16,8 @@ use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-/// The environment variable that holds a launcher command for test programs, one argument per line.
-/// It is set to the grader's sandbox when an instructor examines a student's code.
+/// The internal environment variable that holds a launcher command for test programs, one argument
+/// per line. It is set to the grader's sandbox when an instructor examines a student's code.
 const LAUNCHER_VAR: &str = "RAFTLAB_LAUNCHER";
 
 /// A built test program.

@@ -2,7 +2,7 @@
 //! `replay` and `watch`. `step` uses a browser and the test program of lab 2.
 //!
 //! This program has two roles. Started directly, it is the test suite. Started by a command with
-//! `RAFTLAB_SUITE` set, it is a test program with simple scenarios.
+//! the internal variable `RAFTLAB_SUITE` set, it is a test program with simple scenarios.
 
 #[macro_use]
 extern crate scenario_fixtures;

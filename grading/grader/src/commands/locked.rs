@@ -33,9 +33,9 @@ const TRUSTED_PROGRAMS: [(&str, &str); 2] = [("launch", "labs/launch"), ("labs",
 /// Prefixes of the environment variables that the lab programs read.
 const ENV_PREFIXES: [&str; 6] =
     ["RAFTLAB_", "CARGO_MANIFEST_DIR", "CARGO_TARGET_DIR", "RUST_BACKTRACE", "TERM", "NO_COLOR"];
-/// The environment variable that holds the command for starting students' programs.
+/// The internal environment variable that holds the command for starting students' programs.
 const LAUNCHER_VAR: &str = "RAFTLAB_LAUNCHER";
-/// The environment variable that holds the path to the lab 2 judge.
+/// The internal environment variable that holds the path to the lab 2 judge.
 const JUDGE_VAR: &str = "RAFTLAB_JUDGE";
 /// Time limit for a program that runs through this command.
 const RUN_TIMEOUT: Duration = Duration::from_secs(6 * 3600);

@@ -22,7 +22,7 @@ use std::sync::OnceLock;
 
 /// The exit code when any test fails.
 pub(crate) const FAILURE_EXIT_CODE: u8 = 101;
-/// Environment variable that passes the parent's process ID to the child.
+/// Internal environment variable that passes the parent's process ID to the child.
 const PARENT_PID_VAR: &str = "RAFTLAB_SUPERVISOR";
 /// Number of printed lines to show if the program exits early.
 const MAX_PRINTED_LINES: usize = 20;

@@ -15,10 +15,10 @@ use mutator::regions::{self, Region};
 use scenario::line::{Listed, RunLine};
 use std::process::Stdio;
 
-/// Environment variable that lists the parts whose functions are stubs.
+/// Internal environment variable that lists the parts whose functions are stubs.
 const STUBS_VAR: &str = "RAFTLAB_STUBS";
-/// Environment variable that lists the parts whose functions do nothing, as if a student had
-/// deleted the stub's line and returned anything that compiles.
+/// Internal environment variable that lists the parts whose functions do nothing, as if a student
+/// had deleted the stub's line and returned anything that compiles.
 const DO_NOTHING_VAR: &str = "RAFTLAB_NOTHING";
 /// Lets `(&&&KitZero::<T>(PhantomData)).value()` create a value of any type that can be decoded: zero,
 /// false, an empty string, the first variant. A `Result` is `Ok`. Other types give `None`, because

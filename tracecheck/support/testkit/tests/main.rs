@@ -1,5 +1,5 @@
-//! Checks how a test that lacks a tool is reported. With `RAFTLAB_FAKE` set, this is the program
-//! under test.
+//! Checks how a test that lacks a tool is reported. With the internal variable `RAFTLAB_FAKE` set,
+//! this is the program under test.
 
 use std::process::{Command, ExitCode};
 
