@@ -19,29 +19,25 @@ jobs:
     if: vars.RAFTLAB_NIGHTLY == 'true' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
     outputs:
-      names: ${{ steps.list.outputs.names }}
-      date: ${{ steps.list.outputs.date }}
+      jobs: ${{ steps.list.outputs.jobs }}
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+          fetch-depth: 0
       - id: list
-        run: |
-          names=$(bash .ci/nightly --list | cut -d ' ' -f 1 | jq --raw-input . | jq --slurp --compact-output .)
-          printf 'names=%s\ndate=%s\n' "$names" "$(date +%F)" >>"$GITHUB_OUTPUT"
+        run: echo "jobs=$(bash .ci/nightly --jobs | jq --raw-input . | jq --slurp --compact-output .)" >>"$GITHUB_OUTPUT"
 
   check:
-    name: ${{ matrix.name }}
+    name: ${{ matrix.job }}
     needs: list
     strategy:
       fail-fast: false
       matrix:
-        name: ${{ fromJSON(needs.list.outputs.names) }}
+        job: ${{ fromJSON(needs.list.outputs.jobs) }}
     runs-on: ubuntu-latest
-    timeout-minutes: 60
     env:
-      NAME: ${{ matrix.name }}
-      NIGHTLY_DATE: ${{ needs.list.outputs.date }}
+      JOB: ${{ matrix.job }}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -53,9 +49,31 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - uses: mamba-org/setup-micromamba@v3
       # The tests with network namespaces and small disks need root.
-      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/nightly "$NAME"
+      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/nightly --job "$JOB"
+        # GitHub ends a job after 360 minutes. This leaves time to store the results so far.
+        timeout-minutes: 345
       - if: always()
-        run: |
-          sudo chown --recursive "$USER" . ~/.cargo
-          cat "target/nightly/logs/$NAME.log"
-          cat "target/nightly/results/$NAME" >>"$GITHUB_STEP_SUMMARY"
+        run: sudo chown --recursive "$USER" . ~/.cargo
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with:
+          name: nightly-${{ matrix.job }}
+          path: target/nightly/results
+
+  summary:
+    needs: [list, check]
+    if: ${{ !cancelled() && needs.list.result == 'success' }}
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+          fetch-depth: 0
+      - uses: actions/download-artifact@v8
+        with:
+          pattern: nightly-*
+          merge-multiple: true
+          path: target/nightly/results
+      # Naming the shell turns on pipefail.
+      - shell: bash
+        run: bash .ci/nightly --summary | sed 's/^/    /' | tee --append "$GITHUB_STEP_SUMMARY"
