@@ -20,13 +20,18 @@ jobs:
     runs-on: ubuntu-latest
     outputs:
       jobs: ${{ steps.list.outputs.jobs }}
+      date: ${{ steps.list.outputs.date }}
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0
       - id: list
-        run: echo "jobs=$(bash .ci/nightly --jobs | jq --raw-input . | jq --slurp --compact-output .)" >>"$GITHUB_OUTPUT"
+        # Naming the shell turns on pipefail.
+        shell: bash
+        run: |
+          jobs=$(bash .ci/nightly --jobs | jq --raw-input . | jq --slurp --compact-output .)
+          printf 'jobs=%s\ndate=%s\n' "$jobs" "$(date +%F)" >>"$GITHUB_OUTPUT"
 
   check:
     name: ${{ matrix.job }}
@@ -38,6 +43,7 @@ jobs:
     runs-on: ubuntu-latest
     env:
       JOB: ${{ matrix.job }}
+      NIGHTLY_DATE: ${{ needs.list.outputs.date }}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -64,6 +70,8 @@ jobs:
     needs: [list, check]
     if: ${{ !cancelled() && needs.list.result == 'success' }}
     runs-on: ubuntu-latest
+    env:
+      NIGHTLY_DATE: ${{ needs.list.outputs.date }}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -74,6 +82,5 @@ jobs:
           pattern: nightly-*
           merge-multiple: true
           path: target/nightly/results
-      # Naming the shell turns on pipefail.
       - shell: bash
         run: bash .ci/nightly --summary | sed 's/^/    /' | tee --append "$GITHUB_STEP_SUMMARY"
