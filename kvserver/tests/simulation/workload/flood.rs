@@ -3,6 +3,7 @@
 
 use super::api::Api;
 use super::cluster::{Cluster, failure, violated};
+use super::hashes;
 use super::lasting_watch::LastingWatch;
 use futures::future::join_all;
 use kv_cluster::StoreClient;
@@ -18,7 +19,8 @@ const PREFIX: &str = "flood/";
 const HISTORY_BYTES: [u64; 2] = [256 << 10, 320 << 10];
 const WRITERS: usize = 16;
 const VALUE_BYTES: usize = 4 << 10;
-const BURSTS: usize = 12;
+/// This many bursts overrun the history.
+const BURSTS: usize = 7;
 
 /// The clients must have stopped.
 pub(super) async fn maybe_flood(cluster: &Cluster) -> ScenarioResult {
@@ -40,6 +42,14 @@ pub(super) async fn maybe_flood(cluster: &Cluster) -> ScenarioResult {
 
     let story = async {
         write_bursts(cluster).await?;
+        // A server that loses the limit in a restart must do so alone. Once all have lost it, the
+        // leader sets it again.
+        let machine = cluster.world.dice.pick(&cluster.member_machines());
+        machine.stop().await;
+        machine.start();
+        cluster.await_all_members().await?;
+        write_bursts(cluster).await?;
+        hashes::compare(cluster).await?;
         restart_all(cluster, |_| {}).await
     };
     let busy = LastingWatch::new(cluster, PREFIX, cluster.member_machines());
