@@ -73,6 +73,8 @@ pub(super) fn check_tracecheck_command(words: &[&str]) -> Option<String> {
         folders.into_iter().flat_map(read).flatten().filter(|entry| entry.path().is_file());
     let texts: Vec<String> = sources
         .map(|entry| std::fs::read_to_string(entry.path()).expect("sources are UTF-8"))
+        // An option that is named like a keyword has a raw identifier.
+        .map(|text| text.replace(" r#", " "))
         .collect();
     let has_text = |expected: &str| texts.iter().any(|text| text.contains(expected));
     let command = words.get(1)?;

@@ -146,7 +146,13 @@ impl Names {
         if looks_like_rule {
             return tracecheck::rule(code).is_none().then(|| format!("unknown rule {code}"));
         }
-        if code.starts_with("lab") && code.as_bytes().get(3).is_some_and(u8::is_ascii_digit) {
+        let has_number_after = |prefix: &str| {
+            let rest = code.strip_prefix(prefix).unwrap_or_default();
+            rest.starts_with(|ch: char| ch.is_ascii_digit())
+        };
+        if has_number_after("lab")
+            || self.parts.iter().any(|part| has_number_after(&format!("{part}_")))
+        {
             return (!self.is_lab(code)).then(|| format!("no test or part is named {code}"));
         }
         if code.contains('/') {

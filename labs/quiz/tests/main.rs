@@ -221,7 +221,7 @@ fn the_code_that_paper_mode_provides_is_never_changed() {
     let passages = std::fs::read_to_string(root.join("labs/paper/solution.toml"));
     let passages = passages.expect("the kit has the passages");
     let (_, block) = passages.split_once("\n/// Provided").expect("they have provided functions");
-    let (block, _) = block.split_once("\n}\n").expect("the block ends");
+    let (block, _) = block.split_once("\n}").expect("the block ends");
     let (call, _) = passages.split_once("// provided").expect("they have a provided line");
     let (_, call) = call.rsplit_once('"').expect("it starts its passage");
     let text = format!(
