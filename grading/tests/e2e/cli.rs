@@ -34,7 +34,7 @@ fn errors_are_one_sentence() {
         (&["mutants", "--format", "xml"], "possible values: human, json"),
         (
             &["page", "--package", "raftkv"],
-            "no results for `raftkv`; packages with results: kvserver, lab0a, lab0b, raft",
+            "no results for `raftkv`; packages with results: kvserver, lab0a, lab0b, locks, raft",
         ),
         (&["page", "--matrix", "gone.jsonl"], "cannot read gone.jsonl: "),
         (
