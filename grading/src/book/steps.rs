@@ -116,8 +116,21 @@ fn text(files: &Files, path: &str) -> String {
 fn steps(part: &str, page: &str) -> Vec<Step> {
     let section =
         page.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
-    let texts = section.unwrap_or_default().split("\n### ");
-    texts.map(|text| parse_step(part, text)).filter(|step| !step.switches.is_empty()).collect()
+    let mut steps: Vec<Step> = Vec::new();
+    for text in section.unwrap_or_default().split("\n### ") {
+        let step = parse_step(part, text);
+        if !step.switches.is_empty() {
+            steps.push(step);
+        } else if let Some(earlier) = steps.last_mut()
+            && !earlier.claim.lists_exceptions
+            && !step.claim.lists_exceptions
+        {
+            // This step extends the earlier one's functions, which the solution has only in their
+            // final form. So the claims are checked together.
+            earlier.claim.tests.extend(step.claim.tests);
+        }
+    }
+    steps
 }
 
 /// Parses the text of a step, which starts with its title.
