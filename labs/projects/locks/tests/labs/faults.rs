@@ -171,41 +171,53 @@ impl Lab {
         }
     }
 
-    async fn apply(&self, Outage { fault, length, worker: victim }: Outage) {
-        let sim = &self.cluster.sim;
-        let server = match fault {
-            Fault::ServerPaused | Fault::ServerDown => LOCK_SERVER,
-            _ => victim,
-        };
+    async fn apply(&self, Outage { fault, length, worker }: Outage) {
         match fault {
-            Fault::WorkerPaused | Fault::ServerPaused => {
-                sim.pause(server);
-                sleep(length).await;
-                sim.resume(server);
+            Fault::LostRequests | Fault::LostReplies => {
+                self.lose_messages(worker, fault == Fault::LostReplies, length).await;
             }
-            Fault::WorkerDown | Fault::ServerDown => {
-                sim.crash_keeping(server.into(), 0);
-                sleep(length).await;
-                self.cluster.restart(server);
-            }
-            Fault::CutOff => {
-                sim.isolate(victim, &self.cluster.servers());
-                sleep(length).await;
-                sim.heal_all(&self.cluster.servers());
-            }
-            Fault::LostRequests | Fault::LostReplies | Fault::DelayedMessages => {
-                let latch = Latch::default();
-                let held = latch.clone();
-                let _filter = self.filter(move |worker, message| match fault {
-                    _ if worker != victim => None,
-                    Fault::DelayedMessages => Some(Handling::Hold(held.clone())),
-                    _ => (message.kind.is_reply == (fault == Fault::LostReplies))
-                        .then_some(Handling::Lose),
-                });
-                sleep(length).await;
-                latch.release();
-            }
+            Fault::DelayedMessages => self.hold_messages(worker, length).await,
+            Fault::CutOff => self.cut_off(worker, length).await,
+            Fault::WorkerPaused => self.pause(worker, length).await,
+            Fault::ServerPaused => self.pause(LOCK_SERVER, length).await,
+            Fault::WorkerDown => self.take_down(worker, length).await,
+            Fault::ServerDown => self.take_down(LOCK_SERVER, length).await,
         }
+    }
+
+    /// Loses either the requests or the replies from and to a worker.
+    async fn lose_messages(&self, victim: Server, is_reply: bool, length: Duration) {
+        let _filter = self.filter(move |worker, message| {
+            (worker == victim && message.kind.is_reply == is_reply).then_some(Handling::Lose)
+        });
+        sleep(length).await;
+    }
+
+    async fn hold_messages(&self, victim: Server, length: Duration) {
+        let latch = Latch::default();
+        let held = latch.clone();
+        let _filter =
+            self.filter(move |worker, _| (worker == victim).then(|| Handling::Hold(held.clone())));
+        sleep(length).await;
+        latch.release();
+    }
+
+    async fn cut_off(&self, worker: Server, length: Duration) {
+        self.cluster.sim.isolate(worker, &self.cluster.servers());
+        sleep(length).await;
+        self.cluster.sim.heal_all(&self.cluster.servers());
+    }
+
+    async fn pause(&self, server: Server, length: Duration) {
+        self.cluster.sim.pause(server);
+        sleep(length).await;
+        self.cluster.sim.resume(server);
+    }
+
+    async fn take_down(&self, server: Server, length: Duration) {
+        self.cluster.sim.crash_keeping(server.into(), 0);
+        sleep(length).await;
+        self.cluster.restart(server);
     }
 
     /// Crashes a worker for good.
