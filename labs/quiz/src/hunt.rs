@@ -147,6 +147,11 @@ fn measure(generator: &mut QuestionGenerator, count: usize) -> Result<ExitCode, 
         println!("{line}");
         remaining -= 1;
     }
+    if count > 0 && remaining == count {
+        return Err(CliError::failed(
+            "found no bug to measure: no suitable one fails at most half of the tests. Choose another part",
+        ));
+    }
     Ok(ExitCode::SUCCESS)
 }
 
