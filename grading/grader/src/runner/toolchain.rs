@@ -73,7 +73,7 @@ impl Toolchain {
         let config = sources.config.to_string();
         let name = kit_record::hash(format!("{downloads:?}{config}").as_bytes());
         let home = root.join(HOMES_DIR).join(name);
-        create_home(&home, &config, &downloads)
+        let home = create_home(&home, &config, &downloads)
             .with_context(|| format!("cannot create {}", home.display()))?;
 
         let crate_folders = downloads.into_iter().chain(sources.folders).collect();
@@ -153,8 +153,9 @@ fn rustc_output(rustc: &mut Command) -> Result<String, CliError> {
     raftlab_cargo::output(rustc).map_err(CliError::failed)
 }
 
-/// Creates a home directory. Other graders may be using it, or creating the same one.
-fn create_home(home: &Path, config: &str, downloads: &[PathBuf]) -> std::io::Result<()> {
+/// Creates a home directory, and returns its path without links. Other graders may be using it, or
+/// creating the same one.
+fn create_home(home: &Path, config: &str, downloads: &[PathBuf]) -> std::io::Result<PathBuf> {
     std::fs::create_dir_all(home)?;
     #[cfg(unix)]
     for (name, folder) in DOWNLOAD_DIRS.iter().zip(downloads) {
@@ -172,5 +173,5 @@ fn create_home(home: &Path, config: &str, downloads: &[PathBuf]) -> std::io::Res
         std::fs::write(&file, config)?;
         file.persist(path)?;
     }
-    Ok(())
+    home.canonicalize()
 }

@@ -207,6 +207,8 @@ impl Workshop {
             };
 
             std::fs::create_dir_all(&folder).map_err(directory_error)?;
+            // Courses may share workshops through a link, and Cargo rebuilds if the path changes.
+            let path = folder.canonicalize().map_err(directory_error)?;
             let lock = File::create(folder.join("lock")).map_err(directory_error)?;
 
             match fs4::FileExt::try_lock(&lock) {
@@ -214,14 +216,7 @@ impl Workshop {
                     let sandbox = sandbox.clone();
                     let limits = CourseLimits::default();
                     let root = root.to_owned();
-                    return Ok(Workshop {
-                        path: folder,
-                        root,
-                        toolchain,
-                        sandbox,
-                        limits,
-                        _lock: lock,
-                    });
+                    return Ok(Workshop { path, root, toolchain, sandbox, limits, _lock: lock });
                 }
                 Err(fs4::TryLockError::WouldBlock) => number += 1,
                 Err(fs4::TryLockError::Error(error)) => return Err(directory_error(error)),

@@ -20,6 +20,7 @@ use scenario::shell_word;
 use starter::Handout;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Instant;
 use terminal::Terminal;
 
@@ -200,6 +201,10 @@ impl Reader<'_> {
             [&["init"][..], &["add", "--all"], &["commit", "--no-gpg-sign", "-m", "Add raftlab"]]
         {
             Git::at(&checkout).as_kit().run(command)?;
+        }
+        if is_quick {
+            let mut share = Command::new(course.workspace.root.join(".ci/share-workshops"));
+            raftlab_cargo::output(share.arg(&checkout))?;
         }
         fs::write(home.join("quick.toml"), "seeds = 1\n")?;
         Ok(Reader { course, home, checkout, is_quick })
