@@ -97,13 +97,13 @@ pub(crate) fn build_mutant(
 #[derive(Debug)]
 pub struct Sources<'a> {
     by_path: BTreeMap<&'a str, Source<'a>>,
+    /// The files that may define each name; see [`defined_names`].
+    paths_by_name: BTreeMap<&'a str, Vec<&'a str>>,
 }
 
 #[derive(Debug)]
 struct Source<'a> {
     text: &'a str,
-    /// The names that the file may define; see [`defined_names`].
-    names: BTreeSet<&'a str>,
     items: OnceLock<anyhow::Result<Items>>,
 }
 
@@ -136,15 +136,16 @@ impl<'a> Sources<'a> {
         let sources =
             files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
         let mut by_path = BTreeMap::new();
+        let mut paths_by_name: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (path, bytes) in sources {
             let text =
                 std::str::from_utf8(bytes).map_err(|_| anyhow!("{path} is not valid UTF-8"))?;
-            by_path.insert(
-                path.as_str(),
-                Source { text, names: defined_names(text), items: OnceLock::new() },
-            );
+            by_path.insert(path.as_str(), Source { text, items: OnceLock::new() });
+            for name in defined_names(text) {
+                paths_by_name.entry(name).or_default().push(path);
+            }
         }
-        Ok(Sources { by_path })
+        Ok(Sources { by_path, paths_by_name })
     }
 
     /// Like the [`apply`] function, but uses the already parsed sources.
@@ -222,14 +223,16 @@ impl<'a> Sources<'a> {
         edited: &'s BTreeMap<String, String>,
     ) -> anyhow::Result<Vec<Definition<'s>>> {
         let (owner, name) = item.rsplit_once("::").unwrap_or(("", item));
+        // Parsing is slow, so files that do not mention the item are skipped.
+        let mut paths = BTreeSet::from_iter(edited.keys().map(String::as_str));
+        paths.extend(self.paths_by_name.get(name).into_iter().flatten());
+
         let mut definitions = Vec::new();
-        for (path, source) in &self.by_path {
-            // Parsing is slow, so files that do not mention the item are skipped.
-            let (text, items) = match edited.get(*path) {
+        for path in paths {
+            let source = &self.by_path[path];
+            let (text, items) = match edited.get(path) {
                 Some(text) if text.contains(name) => (text.as_str(), &items(path, text)?),
-                None if source.names.contains(name) && source.text.contains(owner) => {
-                    (source.text, source.items(path)?)
-                }
+                None if source.text.contains(owner) => (source.text, source.items(path)?),
                 _ => continue,
             };
             for (_, range) in items.iter().filter(|(name, _)| name == item) {

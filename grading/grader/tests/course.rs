@@ -100,6 +100,33 @@ fn secret_tests_reach_bundles_and_classes_that_were_graded_before() {
 }
 
 #[test]
+fn the_stored_version_is_used_until_any_of_its_inputs_changes() {
+    let (folder, kit) = course();
+    let read = |path: &Path| std::fs::read_to_string(path).expect("the file exists");
+    let cache = folder.path().join("target/grade-version");
+    let load_version = || Kit::load(folder.path()).expect("the course is valid").version;
+    let mark_cache = |version: &str| {
+        write_file(&cache, read(&cache).replace(version, "stored"));
+    };
+    mark_cache(&kit.version);
+    assert_eq!(load_version(), "stored");
+
+    // The grader's code is not in the starter, and secret tests are not among the kit's files.
+    let mut versions = vec![kit.version];
+    for (path, line) in [
+        ("grading/grader/src/runner/seeds.rs", "const NEW: u8 = 0;\n"),
+        ("labs/secret/lab2a_vote.script", "real s1\n"),
+    ] {
+        let path = folder.path().join(path);
+        write_file(&path, read(&path) + line);
+        let version = load_version();
+        assert!(version != "stored" && !versions.contains(&version), "{}", path.display());
+        mark_cache(&version);
+        versions.push(version);
+    }
+}
+
+#[test]
 fn publishing_reveals_a_parts_secret_tests_and_students_can_add_them() {
     let (course_folder, kit) = course();
     let mut ana = student("ana", [Status::Passed, Status::Failed], "It voted twice.");

@@ -7,9 +7,11 @@ use grader::people::{Adjustment, Adjustments, Rubric};
 use grader::report::summary;
 use grader::runner::kit::Kit;
 use grader::submissions::{Commit, SubmissionTime, Timeline};
+use labs::files::Files;
 use scenario::line::Listed;
 use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 
 pub(crate) fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir().expect("the folder is writable")
@@ -110,7 +112,9 @@ pub(crate) fn kit() -> Kit {
 
 /// Returns a copy of the checkout without an instructor's course file and secret tests.
 pub(crate) fn plain_checkout() -> tempfile::TempDir {
-    let mut files = labs::kit_files::read(testkit::workspace_root()).expect("it is readable");
+    static FILES: LazyLock<Files> =
+        LazyLock::new(|| labs::kit_files::read(testkit::workspace_root()).expect("it is readable"));
+    let mut files = FILES.clone();
     let own_paths = [starter::course::PATH, starter::course::secret::DIR];
     files.retain(|path, _| !own_paths.iter().any(|own| path.to_lowercase().starts_with(own)));
     let folder = temp_dir();

@@ -18,7 +18,7 @@ use labs::files::Files;
 use labs::student_files::StudentFiles;
 use page::Page;
 use scenario::StepClaim;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 /// Paths and commands that are not available to students, so the student pages must not mention
 /// them.
@@ -101,7 +101,7 @@ struct Names {
     parts: Vec<String>,
     /// The names of all packages.
     packages: BTreeSet<String>,
-    words: BTreeSet<String>,
+    words: HashSet<String>,
 }
 
 impl Names {

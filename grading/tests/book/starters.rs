@@ -16,7 +16,11 @@ const INSTRUCTOR_COMMANDS: [&str; 4] =
     ["cargo grade", "cargo kit", "cargo labs starter", "cargo labs check-starter"];
 
 pub(super) fn generate(style: Style, course: Option<&Course>) -> Files {
-    starter::generate(root(), &Handout { style, course, ..Handout::default() }).expect("a starter")
+    let handout = Handout { style, course, ..Handout::default() };
+    let mut kit = files();
+    starter::paper::convert(&mut kit, handout.mode()).expect("the kit has this Raft");
+    let list = StudentFiles::load(root()).expect("the list of students' files is readable");
+    starter::generate_from(&kit, list, &handout).expect("a starter")
 }
 
 /// Returns the course with these settings.

@@ -141,26 +141,25 @@ pub(crate) fn with_dependencies(
     Ok(manifests)
 }
 
-/// Returns the folders of the workspace's crates that the library in `folder` can use, by the name
-/// that its code uses for them.
+/// The folders of the workspace's crates that a library can use, by the name that its code uses.
+type Dependencies = BTreeMap<String, String>;
+
+/// Returns the dependencies of each crate's library, by the crate's folder.
 ///
 /// # Errors
 /// Returns an error if a manifest is invalid.
-pub fn library_dependencies(
-    files: &Files,
-    folder: &str,
-) -> anyhow::Result<BTreeMap<String, String>> {
-    let mut folders = BTreeMap::new();
-    if let Some(workspace) = Manifest::parse(files, "")?
-        && let Some(manifest) = Manifest::parse(files, folder)?
-    {
+pub fn library_dependencies(files: &Files) -> anyhow::Result<BTreeMap<&str, Dependencies>> {
+    let mut libraries: BTreeMap<&str, Dependencies> = BTreeMap::new();
+    let Some(workspace) = Manifest::parse(files, "")? else { return Ok(libraries) };
+    for folder in files.keys().filter_map(|path| path.strip_suffix("/Cargo.toml")) {
+        let Some(manifest) = Manifest::parse(files, folder)? else { continue };
         for (name, dependency) in entries(manifest.document.get("dependencies")) {
-            if let Some(folder) = manifest.dependency_folder(&workspace, name, dependency) {
-                folders.insert(name.replace('-', "_"), folder);
+            if let Some(used) = manifest.dependency_folder(&workspace, name, dependency) {
+                libraries.entry(folder).or_default().insert(name.replace('-', "_"), used);
             }
         }
     }
-    Ok(folders)
+    Ok(libraries)
 }
 
 /// Returns the paths at which a Rust file's modules and included files can be. Most of them do not

@@ -94,6 +94,23 @@ pub fn kit_files(root: &Path, mode: RaftMode) -> anyhow::Result<Files> {
     Ok(kit)
 }
 
+/// Returns these files of the solution in this mode. That is quicker than converting the whole kit.
+///
+/// # Errors
+/// See [`convert`].
+pub fn solution(kit: &Files, paths: &[String], mode: RaftMode) -> anyhow::Result<Files> {
+    let mut files = Files::new();
+    for (path, bytes) in kit {
+        let is_setting = [MODE_FILE, student_files::PATH].contains(&path.as_str());
+        if is_setting || path.starts_with(DIR) || paths.contains(path) {
+            files.insert(path.clone(), bytes.clone());
+        }
+    }
+    convert(&mut files, mode)?;
+    files.retain(|path, _| paths.contains(path));
+    Ok(files)
+}
+
 /// Returns the mode of the tests in a starter or a kit.
 pub fn mode_of(files: &Files) -> RaftMode {
     let is_paper = read(files, MODE_FILE).is_ok_and(|text| text.contains(PAPER_MODE));

@@ -62,6 +62,8 @@ pub(crate) fn add(
 /// Returns the folders with these files, the types that they can use, their tests, and the book.
 fn used_folders(files: &Files, student_files: &[&str]) -> anyhow::Result<BTreeSet<String>> {
     let mut folders = BTreeSet::from(SHARED_DIRS.map(str::to_owned));
+    let libraries = library_dependencies(files)?;
+    let dependencies_of = |package: &str| libraries.get(package).cloned().unwrap_or_default();
     let mut crates = Vec::new();
     for path in student_files {
         folders.extend(folders_of(path).next().map(str::to_owned));
@@ -69,7 +71,7 @@ fn used_folders(files: &Files, student_files: &[&str]) -> anyhow::Result<BTreeSe
         folders.insert(format!("{package}/tests/labs"));
         if path.ends_with(".rs") {
             crates.push(package.to_owned());
-            crates.extend(library_dependencies(files, package)?.into_values());
+            crates.extend(dependencies_of(package).into_values());
         }
     }
 
@@ -81,7 +83,7 @@ fn used_folders(files: &Files, student_files: &[&str]) -> anyhow::Result<BTreeSe
         }
         folders.insert(format!("{package}/src"));
         let Some(root) = files.get(&format!("{package}/src/lib.rs")) else { continue };
-        for (name, dependency) in library_dependencies(files, &package)? {
+        for (name, dependency) in dependencies_of(&package) {
             let reexports = [format!("pub use {name}::"), format!("pub use {name} as ")];
             if reexports.iter().any(|text| String::from_utf8_lossy(root).contains(text)) {
                 crates.push(dependency);

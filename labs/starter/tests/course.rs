@@ -1,6 +1,6 @@
 //! Tests the course file and the secret tests, and the starters that follow from them.
 
-use crate::starter::{course_root, workspace};
+use crate::starter::{course_root, course_starter, workspace};
 use labs::files::{self, Files};
 use labs::student_files::StudentFiles;
 use labs::syllabus::{self, Syllabus};
@@ -45,7 +45,7 @@ fn tree_with(added: &[(&str, &[u8])]) -> TempDir {
 
 pub(crate) fn starter_for(course: &Course) -> Files {
     let handout = Handout { course: Some(course), style: course.style, ..Handout::default() };
-    generate(course_root(), &handout).expect("a starter")
+    course_starter(&handout).expect("a starter")
 }
 
 fn text(files: &Files, path: &str) -> String {
@@ -390,14 +390,14 @@ fn no_handout_names_a_later_lab_or_a_missing_page() {
 fn a_part_that_the_course_lacks_is_never_solved() {
     let course = course("parts = ['lab2']");
     let handout = Handout { course: Some(&course), solved: Some("lab2a"), ..Handout::default() };
-    let files = generate(course_root(), &handout).expect("a starter");
+    let files = course_starter(&handout).expect("a starter");
     assert!(text(&files, "kvclient/src/clerk.rs").contains("\"lab1: "));
     assert!(!text(&files, "raft/src/core/election.rs").contains("not_implemented!"));
     let list = StudentFiles::parse(&text(&files, labs::student_files::PATH)).expect("it is valid");
     assert_eq!([&list.parts[0].lab, &list.later[0].lab], ["lab2a", "lab1"]);
 
     let handout = Handout { through: Some("lab3a"), ..handout };
-    let error = generate(course_root(), &handout).expect_err("lab 3 is left out").to_string();
+    let error = course_starter(&handout).expect_err("lab 3 is left out").to_string();
     assert_eq!(error, "unknown part `lab3a`; known parts: lab2a, lab2b, lab2c, lab2d");
 }
 

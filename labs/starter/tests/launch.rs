@@ -1,8 +1,8 @@
 //! Tests that cargo finds every program that students can start, wherever it puts them.
 
-use crate::starter::course_root;
+use crate::starter::{course_root, course_starter};
 use labs::files::Files;
-use starter::{Handout, Style, generate};
+use starter::{Handout, Style};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -14,7 +14,7 @@ const WRAPPER: &str = "#!/bin/sh\ncase \"$*\" in *--print*|*-vV*) exec \"$@\";; 
 
 /// Writes a starter whose builds stop at the [`WRAPPER`].
 fn write_starter_without_compiler(root: &Path, handout: &Handout<'_>) {
-    let mut files = generate(course_root(), handout).expect("a starter");
+    let mut files = course_starter(handout).expect("a starter");
     files.insert("wrapper".to_owned(), WRAPPER.into());
     let config = format!("[build]\nrustc-wrapper = {:?}\n", root.join("wrapper"));
     files.insert(".cargo/config.toml".to_owned(), config.into());

@@ -2,14 +2,14 @@
 
 use crate::course::{assert_rejected, course, kit_list, kit_tests, starter_for};
 use crate::standalone::text;
-use crate::starter::course_root;
+use crate::starter::{course_root, course_starter};
 use labs::files::{self, Files};
 use labs::syllabus;
 use raftlab_cargo::Layout;
 use scenario::RaftMode;
 use starter::check::leaks;
 use starter::course::Course;
-use starter::{Handout, Style, generate, paper, prebuilt, publish};
+use starter::{Handout, Style, paper, prebuilt, publish};
 
 const PAPER: &str = "raft = 'paper'\n";
 const ELECTION: &str = "raft/src/core/election.rs";
@@ -38,7 +38,7 @@ fn a_course_without_the_setting_keeps_its_tests_and_its_files() -> anyhow::Resul
     let starter = starter_for(&course(""));
     assert_eq!(paper::mode_of(&starter), RaftMode::Thesis);
     assert!(!text(&starter, syllabus::PATH).contains("raft ="));
-    assert!(!generate(course_root(), &Handout::default())?.contains_key(syllabus::PATH));
+    assert!(!course_starter(&Handout::default())?.contains_key(syllabus::PATH));
     Ok(())
 }
 
@@ -89,7 +89,7 @@ fn no_starter_reveals_the_solution_for_either_raft() -> anyhow::Result<()> {
     let kit = labs::kit_files::read(course_root())?;
     for style in [Style::Guided, Style::Open, Style::Python] {
         let handout = Handout { raft: RaftMode::Paper, style, ..Handout::default() };
-        let starter = generate(course_root(), &handout)?;
+        let starter = course_starter(&handout)?;
         assert_eq!(leaks::find(&kit, &starter)?, [""; 0], "{style:?}");
         assert!(text(&starter, syllabus::PATH).contains("raft = \"paper\""), "{style:?}");
     }
@@ -131,7 +131,7 @@ fn each_raft_needs_its_own_wheel() -> anyhow::Result<()> {
             layout: Layout::Prebuilt,
             ..Handout::default()
         };
-        let starter = prebuilt::split(generate(course_root(), &handout)?)?;
+        let starter = prebuilt::split(course_starter(&handout)?)?;
         assert_eq!(paper::mode_of(&starter.wheel_sources), *raft);
         assert_eq!(leaks::find(&kit, &starter.wheel_sources)?, [""; 0]);
         requirements.push(text(&starter.files, Layout::REQUIREMENTS));

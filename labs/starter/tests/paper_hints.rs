@@ -1,7 +1,7 @@
 //! Tests the hints and the stubs of a course that teaches the Raft of the paper, in each style.
 
 use crate::standalone::text;
-use crate::starter::course_root;
+use crate::starter::{course_root, course_starter};
 use labs::files::Files;
 use labs::hint_files::{Hints, PartHints};
 use labs::progress::marked_functions;
@@ -9,7 +9,7 @@ use labs::student_files::{PATH, StudentFiles};
 use scenario::RaftMode;
 use scenario::line::Listed;
 use starter::course::{Course, TESTS_PATH};
-use starter::{Handout, Style, generate, paper, passages, python};
+use starter::{Handout, Style, paper, passages, python};
 use std::collections::BTreeSet;
 
 const STYLES: [Style; 3] = [Style::Guided, Style::Open, Style::Python];
@@ -45,7 +45,7 @@ fn starter(style: Style) -> anyhow::Result<(Files, StudentFiles)> {
     let parts = Vec::from_iter(parts.filter(|part| RaftMode::Paper.has_part(part)));
     let course = Course::parse(&format!("raft = 'paper'\nparts = {parts:?}"), &list, kit_tests()?)?;
     let handout = Handout { course: Some(&course), style, ..Handout::default() };
-    let files = generate(course_root(), &handout)?;
+    let files = course_starter(&handout)?;
     let list = StudentFiles::parse(&text(&files, PATH))?;
     Ok((files, list))
 }

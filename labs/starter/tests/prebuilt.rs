@@ -1,7 +1,7 @@
 //! Tests of the prebuilt starter and of its wheel's sources. `.ci/wheels` builds and uses the wheel.
 
 use crate::standalone::text;
-use crate::starter::course_root;
+use crate::starter::{course_root, course_starter};
 use clap::Parser;
 use labs::cli::Cli;
 use labs::prebuilt::check_starter;
@@ -10,7 +10,7 @@ use labs::{files, hint_files, requirements, step};
 use raftlab_cargo::Layout;
 use starter::course::Course;
 use starter::prebuilt::{self, Prebuilt, translate};
-use starter::{Handout, Style, generate};
+use starter::{Handout, Style};
 use std::sync::LazyLock;
 
 static STARTER: LazyLock<Prebuilt> = LazyLock::new(|| {
@@ -21,7 +21,7 @@ static STARTER: LazyLock<Prebuilt> = LazyLock::new(|| {
         layout: Layout::Prebuilt,
         ..Handout::default()
     };
-    generate(course_root(), &handout).and_then(prebuilt::split).expect("the kit is valid")
+    course_starter(&handout).and_then(prebuilt::split).expect("the kit is valid")
 });
 
 #[test]
@@ -49,7 +49,7 @@ fn its_pages_name_only_its_own_commands_and_files() {
 /// The `upgrade` commands of released kits refuse settings that they do not know.
 #[test]
 fn every_kind_of_starter_hides_its_settings() -> anyhow::Result<()> {
-    let of_style = |style| generate(course_root(), &Handout { style, ..Handout::default() });
+    let of_style = |style| course_starter(&Handout { style, ..Handout::default() });
     for files in [&STARTER.files, &of_style(Style::Python)?, &of_style(Style::Open)?] {
         let list = text(files, labs::student_files::PATH);
         let document: toml_edit::DocumentMut = list.parse()?;

@@ -1,14 +1,14 @@
 //! Tests of the Python style. `check-starter --style python` runs its tests.
 
 use crate::standalone::{progress, text};
-use crate::starter::course_root;
+use crate::starter::{course_root, course_starter};
 use labs::files::Files;
 use labs::student_files::{PATH, PYTHON_CORE, StudentFiles};
 use scenario::RaftMode;
-use starter::{Handout, Style, generate, paper, python};
+use starter::{Handout, Style, paper, python};
 
 fn starter(style: Style, through: Option<&str>, solved: Option<&str>) -> anyhow::Result<Files> {
-    generate(course_root(), &Handout { style, through, solved, ..Handout::default() })
+    course_starter(&Handout { style, through, solved, ..Handout::default() })
 }
 
 fn solution() -> String {

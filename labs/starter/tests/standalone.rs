@@ -1,12 +1,12 @@
 //! Tests of labs that are outside the sequence, such as lab 0, and of blocks of solution code.
 
-use crate::starter::{course_root, workspace};
+use crate::starter::{course_root, course_starter, workspace};
 use labs::files::{self, Files};
 use labs::progress::{Course as Progress, render};
 use labs::student_files::{PATH, StudentFiles};
 use labs::targets::Workspace;
 use starter::course::Course;
-use starter::{Handout, generate, invalid_markers};
+use starter::{Handout, invalid_markers};
 
 const MAPREDUCE: &str = "labs/projects/lab0b/src/mapreduce.rs";
 const ELECTION: &str = "raft/src/core/election.rs";
@@ -15,7 +15,7 @@ fn starter(course: Option<&str>, through: Option<&str>, solved: Option<&str>) ->
     let list = StudentFiles::load(course_root()).expect("the list is valid");
     let course = course.map(|text| Course::parse(text, &list, Vec::new()).expect("it is valid"));
     let handout = Handout { course: course.as_ref(), through, solved, ..Handout::default() };
-    generate(course_root(), &handout).expect("the parts exist")
+    course_starter(&handout).expect("the parts exist")
 }
 
 pub(crate) fn text(files: &Files, path: &str) -> String {
@@ -175,7 +175,7 @@ fn the_readme_the_book_and_progress_start_with_the_same_test() {
             Course::parse(&format!("parts = [{parts}]"), &list, Vec::new()).expect("it is valid")
         });
         let handout = Handout { course: course.as_ref(), style, solved, ..Handout::default() };
-        let files = generate(course_root(), &handout).expect("the parts exist");
+        let files = course_starter(&handout).expect("the parts exist");
         for page in ["README.md", "labs/book/src/start.md"] {
             let page = text(&files, page);
             assert_eq!(word_after(&page, &format!("\ncargo test -p {package} ")), test);

@@ -6,11 +6,13 @@ use labs::signatures;
 use labs::student_files::{CORE_DIR, OWN_CORE, Part, StudentFiles};
 use labs::targets::Workspace;
 use mutator::regions;
+use scenario::RaftMode;
 use starter::added::Assistants;
 use starter::{
     ALLOW_IN_CRATE, ALLOW_IN_FILE, Handout, Style, WARN_IN_CRATE, generate, invalid_markers,
 };
 use std::path::Path;
+use std::sync::LazyLock;
 use tempfile::TempDir;
 
 const ELECTION: &str = "//! Elections.\n\nuse std::fmt;\n\n// region lab2a: vote once a term\nfn \
@@ -70,6 +72,16 @@ pub(crate) fn workspace(changes: &[(&str, &str)]) -> TempDir {
 
 pub(crate) fn course_root() -> &'static Path {
     testkit::workspace_root()
+}
+
+/// Generates a starter from this checkout, whose files are read only once.
+pub(crate) fn course_starter(handout: &Handout<'_>) -> anyhow::Result<Files> {
+    static KIT: LazyLock<Files> = LazyLock::new(|| {
+        starter::paper::kit_files(course_root(), RaftMode::default()).expect("the kit is readable")
+    });
+    let mut kit = KIT.clone();
+    starter::paper::convert(&mut kit, handout.mode())?;
+    starter::generate_from(&kit, StudentFiles::load(course_root())?, handout)
 }
 
 fn text(files: &Files, path: &str) -> String {
@@ -257,7 +269,7 @@ fn assistants_must_not_edit_students_files() {
 #[test]
 fn the_real_starter_reveals_no_solution() -> anyhow::Result<()> {
     let course = labs::kit_files::read(course_root())?;
-    let starter = generate(course_root(), &Handout::default())?;
+    let starter = course_starter(&Handout::default())?;
     let leaks = starter::check::leaks::find(&course, &starter).expect("the markers are valid");
     assert!(leaks.is_empty(), "{leaks:#?}");
     Ok(())
@@ -497,9 +509,8 @@ fn the_workflow_tests_only_implemented_parts() {
 
 #[test]
 fn students_design_their_sessions() {
-    let machine = |handout| {
-        text(&generate(course_root(), &handout).expect("a starter"), "kvserver/src/machine.rs")
-    };
+    let machine =
+        |handout| text(&course_starter(&handout).expect("a starter"), "kvserver/src/machine.rs");
     let stubs = machine(Handout::default());
     assert!(stubs.contains("struct Session {\n    // lab1: add ") && !stubs.contains("op_id"));
     assert!(machine(solved_handout("lab1")).contains("op_id: u64"));
@@ -507,8 +518,7 @@ fn students_design_their_sessions() {
 
 #[test]
 fn commands_without_a_package_cover_only_the_labs() {
-    let manifest =
-        text(&generate(course_root(), &Handout::default()).expect("a starter"), "Cargo.toml");
+    let manifest = text(&course_starter(&Handout::default()).expect("a starter"), "Cargo.toml");
     let members = r#"["kvclient", "kvserver", "raft", "raft/wal", "labs/projects/*"]"#;
     assert!(manifest.contains(&format!("\ndefault-members = {members}\n")), "{manifest}");
 }
@@ -517,7 +527,7 @@ fn commands_without_a_package_cover_only_the_labs() {
 fn later_parts_have_no_scenarios() {
     for (through, next) in [("lab3b", "lab6a"), ("lab6a", "lab6b")] {
         let handout = Handout { through: Some(through), ..Handout::default() };
-        let files = generate(course_root(), &handout).expect("a starter");
+        let files = course_starter(&handout).expect("a starter");
         let first = format!("\"{next}_01");
         let mut tests = files.keys().filter(|path| path.contains("/tests/labs/"));
         assert_eq!(tests.find(|path| text(&files, path).contains(&first)), None);

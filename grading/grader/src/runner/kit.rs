@@ -10,10 +10,10 @@ use crate::grades::record::is_selected;
 use crate::grades::released::Releases;
 use crate::grades::store::Store;
 use crate::runner::stand_in::StandIn;
+use crate::runner::version;
 use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
-use labs::fingerprint;
 use labs::graded::RAFT_DIR;
 use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use labs::targets::Workspace;
@@ -31,20 +31,6 @@ pub const BUNDLED_STARTER_DIR: &str = "starter";
 
 /// The program that is built from a submission to grade labs 2 and 4.
 pub const CORES_PATH: &str = "raft/explore/examples/cores.rs";
-
-/// The grader's own code that decides results: how submissions are built, run and confined.
-const RUNNER_PATHS: &[&str] =
-    &["labs/starter/src/open.rs", "grading/grader/src/runner/", "grading/grader/src/sandbox/"];
-/// The starter's code that decides results: which files are built or held for review, and how the
-/// test programs' output is read.
-const TOOL_PATHS: &[&str] = &[
-    "labs/src/cargo.rs",
-    "labs/src/forbidden/",
-    "labs/src/graded/",
-    "labs/src/source_text.rs",
-    "labs/src/points/result.rs",
-    "labs/src/targets/",
-];
 
 /// The kit that a test has chosen for all commands of its process. The program never sets it.
 pub static PRELOADED: OnceLock<Kit> = OnceLock::new();
@@ -102,20 +88,20 @@ impl Kit {
         let bundled = root.join(BUNDLED_STARTER_DIR);
         // An instructor may keep a clone of the starter in the checkout.
         let is_bundle = bundled.is_dir() && !root.join(labs::student_files::PATH).exists();
+        let student_files =
+            StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
+        let kit_files = paper::kit_files(root, RaftMode::default()).map_err(CliError::usage)?;
         let starter = if is_bundle {
             files::paths_below(&bundled).and_then(|paths| files::read(&bundled, paths))
         } else {
             let raft = course.as_ref().map(|course| course.raft).unwrap_or_default();
-            starter::generate(root, &Handout { raft, ..Handout::default() })
+            generate_starter(&kit_files, &student_files, raft)
         };
         let starter = starter.map_err(CliError::usage)?;
         // A bundle has no course file, so only its starter knows.
         let raft = paper::mode_of(&starter);
 
         let cores = files::read(root, [CORES_PATH.to_owned()])?;
-        let student_files =
-            StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
-        let kit_files = paper::kit_files(root, RaftMode::default())?;
         let (mut reference, other_solution) = if is_bundle {
             (files::read(root, solution_paths(&student_files))?, Files::new())
         } else {
@@ -128,7 +114,7 @@ impl Kit {
             secret_tests.retain(|test| course.parts.contains(&test.listed.part));
         }
 
-        let version = version(&kit_files, &starter, &cores, &secret_tests)?;
+        let version = version::of(root, &kit_files, &starter, &cores, &secret_tests)?;
         let root = root.to_owned();
         Ok(Kit {
             root,
@@ -200,7 +186,7 @@ impl Kit {
     pub(crate) fn remove_secret_tests(&mut self) -> anyhow::Result<()> {
         self.secret_tests.clear();
         let kit_files = paper::kit_files(&self.root, RaftMode::default())?;
-        self.version = version(&kit_files, &self.starter, &self.cores, &[])?;
+        self.version = version::of(&self.root, &kit_files, &self.starter, &self.cores, &[])?;
         Ok(())
     }
 
@@ -411,6 +397,12 @@ impl Kit {
     }
 }
 
+fn generate_starter(kit: &Files, list: &StudentFiles, raft: RaftMode) -> anyhow::Result<Files> {
+    let mut kit = kit.clone();
+    paper::convert(&mut kit, raft)?;
+    starter::generate_from(&kit, list.clone(), &Handout { raft, ..Handout::default() })
+}
+
 fn solution_paths(list: &StudentFiles) -> impl Iterator<Item = String> {
     list.files().into_iter().chain([PYTHON_CORE]).map(str::to_owned)
 }
@@ -421,33 +413,9 @@ fn solutions(
     list: &StudentFiles,
     raft: RaftMode,
 ) -> anyhow::Result<(Files, Files)> {
-    let solution = |raft| {
-        let mut kit = kit_files.clone();
-        paper::convert(&mut kit, raft)?;
-        anyhow::Ok(solution_paths(list).filter_map(|path| kit.remove_entry(&path)).collect())
-    };
+    let paths = Vec::from_iter(solution_paths(list));
+    let solution = |raft| paper::solution(kit_files, &paths, raft);
     // A course that has rewritten its solution may no longer have one for the paper.
     let other = RaftMode::ALL.iter().find(|other| **other != raft);
     Ok((solution(raft)?, other.and_then(|other| solution(*other).ok()).unwrap_or_default()))
-}
-
-/// Returns the hash of everything in the kit that can change a result. It is the same in a course
-/// and in its bundles.
-fn version(
-    kit_files: &Files,
-    starter: &Files,
-    cores: &Files,
-    secret_tests: &[SecretTest],
-) -> anyhow::Result<String> {
-    let is_in = |prefixes: &'static [&str]| {
-        move |path: &str| prefixes.iter().any(|prefix| path.starts_with(prefix))
-    };
-    let hashes = [
-        fingerprint::code(starter)?,
-        fingerprint::hash_files(cores, |_| true)?,
-        fingerprint::hash_files(&secret::program_files(secret_tests), |_| true)?,
-        fingerprint::hash_files(starter, is_in(TOOL_PATHS))?,
-        fingerprint::hash_files(kit_files, is_in(RUNNER_PATHS))?,
-    ];
-    Ok(labs::upgrade::kit_record::hash(hashes.concat().as_bytes()))
 }

@@ -21,4 +21,5 @@ pub mod test_runner;
 pub mod time_budget;
 pub mod toolchain;
 pub mod update;
+mod version;
 pub mod workshop;
