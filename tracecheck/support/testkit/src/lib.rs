@@ -138,7 +138,9 @@ pub fn wait_until(condition: &str, mut is_done: impl FnMut() -> bool) {
 /// Panics if the file differs, or cannot be read or written.
 #[track_caller]
 pub fn assert_golden(path: &str, content: &str) {
-    if std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {
+    // Rewriting a current file would rebuild the crate that includes it.
+    let is_current = std::fs::read_to_string(path).is_ok_and(|stored| stored == content);
+    if !is_current && std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {
         std::fs::write(path, content).expect("the file is writable");
     }
     let stored = std::fs::read_to_string(path).expect("the file is readable");
