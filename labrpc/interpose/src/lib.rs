@@ -43,6 +43,6 @@ static LINK_MARKER: [u8; 36] = *b"labrpc-interpose is part of this one";
 pub use platform::{ThreadMonitor, confine, divert_output, end_program, fork};
 pub use protect::{Guarantee, Limits, ProtectionGuard, protect};
 pub use state::{
-    Misuse, OnStuck, Stuck, allocated, forbid_blocking, hide_first_hash, set_clock_offset, set_now,
-    take_misuse, total_allocated,
+    Misuse, OnStuck, Stuck, allocated, clock_offset, forbid_blocking, hide_first_hash,
+    set_clock_offset, set_now, take_misuse, total_allocated,
 };

@@ -106,6 +106,11 @@ pub fn set_clock_offset(seconds: i64) {
     STATE.with(|state| state.clock_offset.set(seconds));
 }
 
+/// Returns how many seconds this thread's wall clock is ahead.
+pub fn clock_offset() -> i64 {
+    STATE.with(|state| state.clock_offset.get())
+}
+
 /// Sets whether blocking this thread or starting another one counts as misuse, as it does in node
 /// code.
 pub fn forbid_blocking(forbidden: bool) {

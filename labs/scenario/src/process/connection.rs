@@ -106,7 +106,8 @@ impl Connection {
         if node == Node::Run {
             max_cpu_us *= BATCH_FACTOR;
         }
-        let pieces = [&now_ns.to_le_bytes(), &max_cpu_us.to_le_bytes(), request];
+        let clock_offset = labrpc_interpose::clock_offset().to_le_bytes();
+        let pieces = [&now_ns.to_le_bytes(), &max_cpu_us.to_le_bytes(), &clock_offset, request];
         let send_result = frame::send(&self.stream, frame::REQUEST, &pieces);
 
         // Read even if sending has failed, because the process may have reported why it exited.

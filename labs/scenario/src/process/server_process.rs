@@ -129,16 +129,18 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
     let mut handler = new_handler();
     loop {
         // A request has the virtual time (bytes 0 to 7), the CPU time limit in microseconds (bytes
-        // 8 to 15), and then the payload. The timer interrupts a handler that exceeds the limit.
+        // 8 to 15), the wall clock's offset in seconds (bytes 16 to 23), and then the payload. The
+        // timer interrupts a handler that exceeds the limit.
         let (_, request) = reader.next(stream)?;
         labrpc_interpose::set_now(read_u64(&request, 0));
+        labrpc_interpose::set_clock_offset(read_u64(&request, 16).cast_signed());
         let cpu_time = Duration::from_micros(read_u64(&request, 8));
         let expiration = Expiration::IntervalDelayed(cpu_time.into(), SIGNAL_INTERVAL.into());
         timer.set(expiration, TimerSetTimeFlags::empty())?;
         CPU_LIMIT.set(Some(CpuLimit { timer, expiration, steps: 0 }));
         let result = labrpc_sim::run_standalone(|| {
             let _stop_timer = StopTimer;
-            handler(request.get(16..).unwrap_or_default())
+            handler(request.get(24..).unwrap_or_default())
         });
         timer = CPU_LIMIT.take().expect("it was set above").timer;
 

@@ -27,7 +27,7 @@ fn read_request(stream: &mut UnixStream) -> Option<Vec<u8>> {
             vec![0; u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize];
         stream.read_exact(&mut content).ok()?;
         if header[4] == REQUEST {
-            return Some(content.split_off(16));
+            return Some(content.split_off(24));
         }
     }
 }

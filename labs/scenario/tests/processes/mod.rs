@@ -44,7 +44,7 @@ fn separate_processes_give_the_same_reports() {
     let folder = temp_dir();
     let socket = folder.path().join("cores");
     let _cores = cores(&socket);
-    let names = "echoes,prints,panics,stub,sleeps,loops,recurses,hoards,exits,aborts";
+    let names = "echoes,prints,reads_clock,panics,stub,sleeps,loops,recurses,hoards,exits,aborts";
     let in_process = runs(names, "1", None, folder.path());
     let isolated = runs(names, "1", Some(&socket), folder.path());
     for (in_process, isolated) in in_process.iter().zip(&isolated) {
@@ -67,7 +67,7 @@ fn separate_processes_give_the_same_reports() {
             assert_eq!(in_process.report, report, "the reports on {name} differ");
         }
         assert_eq!(in_process.verdict, isolated.verdict, "{name}");
-        let should_pass = ["echoes", "prints"].contains(&name.as_str());
+        let should_pass = ["echoes", "prints", "reads_clock"].contains(&name.as_str());
         assert_eq!(in_process.verdict == RunVerdict::Pass, should_pass, "{in_process:?}");
         if in_process.verdict == RunVerdict::Pass {
             assert_eq!(in_process, isolated);

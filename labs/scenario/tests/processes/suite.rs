@@ -25,7 +25,7 @@ macro_rules! scenarios_named {
 }
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    scenarios_named!("echoes" "prints" "panics" "overflows" "stub" "sleeps" "loops" "recurses" "hoards" "exits" "aborts" "counts" "draws" "searches")
+    scenarios_named!("echoes" "prints" "panics" "overflows" "stub" "sleeps" "loops" "recurses" "hoards" "exits" "aborts" "counts" "draws" "searches" "reads_clock")
 }
 
 fn run(name: &'static str, seed: u64) -> Run {
@@ -38,6 +38,9 @@ fn run(name: &'static str, seed: u64) -> Run {
         }
         for server in servers {
             drop(sim.start(server.into()));
+            if name == "reads_clock" && server == Server(1) {
+                sim.set_clock(server.into(), -90);
+            }
             let mut handler =
                 sim.on_sync(server.into(), || scenario::connect(seed).unwrap_or_else(answer));
             for round in 0..3 {
@@ -92,6 +95,7 @@ fn perform(request: &str) -> String {
         "exits" => std::process::exit(0),
         "aborts" => std::process::abort(),
         "counts" => return COUNT.fetch_add(1, Ordering::Relaxed).to_string(),
+        "reads_clock" => return format!("{:?}", std::time::SystemTime::now()),
         "draws" => {
             return format!("{:?}", std::collections::HashSet::from([1, 2, 3, 4, 5, 6, 7, 8]));
         }
