@@ -526,14 +526,13 @@ fn insert_below_docs(text: &str, lines: &str) -> String {
     let docs_len: usize =
         text.split_inclusive('\n').take_while(|line| line.starts_with("//!")).map(str::len).sum();
     let (docs, rest) = text.split_at(docs_len);
-    // Attributes are not separated by blank lines.
-    let rest = if rest.starts_with("\n#![") { &rest[1..] } else { rest };
+    // Attributes are not separated by blank lines, even if they have comments.
+    let next_code = rest.lines().find(|line| !line.is_empty() && !line.starts_with("//"));
+    if next_code.is_some_and(|line| line.starts_with("#![")) {
+        return format!("{docs}{lines}{}", rest.trim_start_matches('\n'));
+    }
     // Deleting the lines leaves one blank line below the documentation, or none if there is no
     // documentation.
-    let blank = if docs.is_empty() || rest.starts_with('\n') || rest.starts_with("#![") {
-        ""
-    } else {
-        "\n"
-    };
+    let blank = if docs.is_empty() || rest.starts_with('\n') { "" } else { "\n" };
     format!("{docs}{lines}{blank}{rest}")
 }

@@ -130,6 +130,19 @@ fn a_starter_contains_the_right_files() {
     assert!(readme.contains("- Lab 2B: `raft/src/log.rs`\n"), "{readme}");
 }
 
+/// rustfmt allows no blank line between attributes.
+#[test]
+fn a_crate_root_with_stubs_stays_formatted() {
+    let list = LIST.replace("\"raft/src/log.rs\"", "\"raft/src/log.rs\", \"raft/src/lib.rs\"");
+    let root = format!("//! Raft.\n\nmod election;\nmod node;\n\n{LOG}");
+    let workspace = workspace(&[("labs/student-files.toml", &list), ("raft/src/lib.rs", &root)]);
+    let files = generate(workspace.path(), &Handout::default()).expect("a good workspace");
+    let header =
+        format!("//! Raft.\n{ALLOW_IN_CRATE}{WARN_IN_CRATE}{ALLOW_IN_FILE}\nmod election;");
+    let text = text(&files, "raft/src/lib.rs");
+    assert!(text.starts_with(&header), "{text}");
+}
+
 #[test]
 fn stubs_replace_the_solution_and_nothing_else_changes() {
     let workspace = workspace(&[]);
