@@ -9,6 +9,7 @@ use labs::student_files::StudentFiles;
 use scenario::RaftMode;
 use starter::course::Course;
 use starter::{Handout, Style};
+use std::sync::LazyLock;
 
 pub(super) const STYLES: [Style; 3] = [Style::Guided, Style::Open, Style::Python];
 /// Commands that only the course's own tree has.
@@ -16,8 +17,11 @@ const INSTRUCTOR_COMMANDS: [&str; 4] =
     ["cargo grade", "cargo kit", "cargo labs starter", "cargo labs check-starter"];
 
 pub(super) fn generate(style: Style, course: Option<&Course>) -> Files {
+    static KIT: LazyLock<Files> = LazyLock::new(|| {
+        starter::paper::kit_files(root(), RaftMode::default()).expect("the kit is readable")
+    });
     let handout = Handout { style, course, ..Handout::default() };
-    let mut kit = files();
+    let mut kit = KIT.clone();
     starter::paper::convert(&mut kit, handout.mode()).expect("the kit has this Raft");
     let list = StudentFiles::load(root()).expect("the list of students' files is readable");
     starter::generate_from(&kit, list, &handout).expect("a starter")

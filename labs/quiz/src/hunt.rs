@@ -149,7 +149,8 @@ fn measure(generator: &mut QuestionGenerator, count: usize) -> Result<ExitCode, 
     }
     if count > 0 && remaining == count {
         return Err(CliError::failed(
-            "found no bug to measure: no suitable one fails at most half of the tests. Choose another part",
+            "cannot measure: found no suitable bug that fails at most half of the tests. Choose \
+             another part",
         ));
     }
     Ok(ExitCode::SUCCESS)

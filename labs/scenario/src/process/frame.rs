@@ -15,7 +15,7 @@ const CHUNK_BYTES: usize = 16 << 10;
 
 /// The first frame sent to a server's process: its random seed and a CPU number.
 pub(super) const BEGIN: u8 = 0;
-/// To the process: the virtual time, the CPU time limit, and a request.
+/// To the process: the virtual time, the CPU time limit, the wall clock's offset, and a request.
 pub(super) const REQUEST: u8 = 1;
 /// From the process: the response.
 pub(super) const RESPONSE: u8 = 2;

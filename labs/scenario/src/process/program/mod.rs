@@ -263,8 +263,8 @@ impl<P> Program<P> {
         })
     }
 
-    /// Calls a function of the kit that changes nothing. Scenarios poll these, so a program in
-    /// another process is asked only if it has run since the last time.
+    /// Calls a function of the kit that changes nothing and reads no clock. Scenarios poll these,
+    /// so a program in another process is asked only if it has run since the last time.
     pub fn observe<R: DeserializeOwned>(&self, function: &Function<P, (), R>) -> R {
         match self.place() {
             Place::Local(program) => (function.run)(program, ()),
