@@ -351,10 +351,12 @@ fn insert_stubs(
 
     // Set the lints of those crates.
     for (root, has_stubs) in crates {
-        if let Some(text) = files.get_mut(&root) {
-            let allow = if has_stubs { ALLOW_IN_CRATE } else { "" };
-            let lines = format!("{allow}{WARN_IN_CRATE}");
-            *text = insert_below_docs(&String::from_utf8_lossy(text), &lines).into_bytes();
+        if let Some(bytes) = files.get_mut(&root) {
+            let text = String::from_utf8_lossy(bytes);
+            // A root with stubs already allows these lints, and clippy rejects duplicates.
+            let needs_allow = has_stubs && !text.contains(ALLOW_IN_FILE);
+            let allow = if needs_allow { ALLOW_IN_CRATE } else { "" };
+            *bytes = insert_below_docs(&text, &format!("{allow}{WARN_IN_CRATE}")).into_bytes();
         }
     }
     Ok(())

@@ -130,15 +130,14 @@ fn a_starter_contains_the_right_files() {
     assert!(readme.contains("- Lab 2B: `raft/src/log.rs`\n"), "{readme}");
 }
 
-/// rustfmt allows no blank line between attributes.
+/// rustfmt allows no blank line between attributes, and clippy no duplicates.
 #[test]
-fn a_crate_root_with_stubs_stays_formatted() {
+fn a_crate_root_with_stubs_satisfies_rustfmt_and_clippy() {
     let list = LIST.replace("\"raft/src/log.rs\"", "\"raft/src/log.rs\", \"raft/src/lib.rs\"");
     let root = format!("//! Raft.\n\nmod election;\nmod node;\n\n{LOG}");
     let workspace = workspace(&[("labs/student-files.toml", &list), ("raft/src/lib.rs", &root)]);
     let files = generate(workspace.path(), &Handout::default()).expect("a good workspace");
-    let header =
-        format!("//! Raft.\n{ALLOW_IN_CRATE}{WARN_IN_CRATE}{ALLOW_IN_FILE}\nmod election;");
+    let header = format!("//! Raft.\n{WARN_IN_CRATE}{ALLOW_IN_FILE}\nmod election;");
     let text = text(&files, "raft/src/lib.rs");
     assert!(text.starts_with(&header), "{text}");
 }
