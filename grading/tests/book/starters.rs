@@ -21,10 +21,8 @@ pub(super) fn generate(style: Style, course: Option<&Course>) -> Files {
         starter::paper::kit_files(root(), RaftMode::default()).expect("the kit is readable")
     });
     let handout = Handout { style, course, ..Handout::default() };
-    let mut kit = KIT.clone();
-    starter::paper::convert(&mut kit, handout.mode()).expect("the kit has this Raft");
     let list = StudentFiles::load(root()).expect("the list of students' files is readable");
-    starter::generate_from(&kit, list, &handout).expect("a starter")
+    starter::generate_from(KIT.clone(), list, &handout).expect("a starter")
 }
 
 /// Returns the course with these settings.

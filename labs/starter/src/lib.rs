@@ -228,25 +228,26 @@ fn reject_solved_core(solved: &[&Part]) -> anyhow::Result<()> {
 /// Returns an error if a part does not exist, or if markers or lists are invalid.
 pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     let list = StudentFiles::load(root)?;
-    generate_from(&paper::kit_files(root, handout.mode())?, list, handout)
+    generate_from(read_kit(root)?, list, handout)
 }
 
-/// Like [`generate`], for [the kit's files](paper::kit_files) in the handout's mode.
+/// Like [`generate`], for [the kit's files](paper::kit_files) in the default mode.
 ///
 /// # Errors
 /// See [`generate`].
 pub fn generate_from(
-    kit: &Files,
+    mut kit: Files,
     mut list: StudentFiles,
     handout: &Handout<'_>,
 ) -> anyhow::Result<Files> {
     let contents = handout.parts(&list)?;
+    paper::convert(&mut kit, handout.mode())?;
     let has_store = handout.course.is_none_or(|course| course.has_store);
 
     // Select the files, and replace the solution with stubs in the requested style.
-    let mut files = selection::select(kit, has_store);
+    let mut files = selection::select(&kit, has_store);
     reject_unreadable_pages(&files)?;
-    insert_stubs(&mut files, kit, &list, &contents.solved, handout)?;
+    insert_stubs(&mut files, &kit, &list, &contents.solved, handout)?;
     let python_solution = files.remove(student_files::PYTHON_CORE).unwrap_or_default();
     match handout.style {
         Style::Guided => {}
@@ -272,7 +273,7 @@ pub fn generate_from(
     if !has_store {
         unreleased::withhold_process_tests(&mut files);
     }
-    manifests::trim(&mut files, kit)?;
+    manifests::trim(&mut files, &kit)?;
 
     // Add the starter's own files, and adapt the pages to it.
     added::add(
@@ -284,7 +285,7 @@ pub fn generate_from(
         handout.layout,
     );
     handouts::adapt(&mut files, &list, &withheld, handout)?;
-    selection::remove_dead_links(&mut files, kit);
+    selection::remove_dead_links(&mut files, &kit);
     if handout.layout == Layout::Source {
         search::add(&mut files, &list, handout.course)?;
     }

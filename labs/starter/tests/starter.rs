@@ -79,9 +79,7 @@ pub(crate) fn course_starter(handout: &Handout<'_>) -> anyhow::Result<Files> {
     static KIT: LazyLock<Files> = LazyLock::new(|| {
         starter::paper::kit_files(course_root(), RaftMode::default()).expect("the kit is readable")
     });
-    let mut kit = KIT.clone();
-    starter::paper::convert(&mut kit, handout.mode())?;
-    starter::generate_from(&kit, StudentFiles::load(course_root())?, handout)
+    starter::generate_from(KIT.clone(), StudentFiles::load(course_root())?, handout)
 }
 
 fn text(files: &Files, path: &str) -> String {

@@ -95,7 +95,8 @@ impl Kit {
             files::paths_below(&bundled).and_then(|paths| files::read(&bundled, paths))
         } else {
             let raft = course.as_ref().map(|course| course.raft).unwrap_or_default();
-            generate_starter(&kit_files, &student_files, raft)
+            let handout = Handout { raft, ..Handout::default() };
+            starter::generate_from(kit_files.clone(), student_files.clone(), &handout)
         };
         let starter = starter.map_err(CliError::usage)?;
         // A bundle has no course file, so only its starter knows.
@@ -395,12 +396,6 @@ impl Kit {
         let solution = files.filter_map(|file| self.reference.get_key_value(file));
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
     }
-}
-
-fn generate_starter(kit: &Files, list: &StudentFiles, raft: RaftMode) -> anyhow::Result<Files> {
-    let mut kit = kit.clone();
-    paper::convert(&mut kit, raft)?;
-    starter::generate_from(&kit, list.clone(), &Handout { raft, ..Handout::default() })
 }
 
 fn solution_paths(list: &StudentFiles) -> impl Iterator<Item = String> {
