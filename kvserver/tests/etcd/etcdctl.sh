@@ -256,9 +256,15 @@ u() {
 }
 
 # Its progress bar and its measurements differ from run to run.
-load_checks() {
+data_scale() {
     e check datascale --auto-compact --auto-defrag | grep -aoE '^(\$.*|PASS|FAIL.*|exit.*|Compacted|Defragmented)'
-    timeout 90 etcdctl --endpoints "$servers" check perf 2>&1 | grep -aoE '(PASS|FAIL)(: [A-Za-z]+)?'
+}
+
+# The verdict depends on the machine's load, so it is not compared with etcd's. The cluster under test must pass.
+check_speed() {
+    timeout 90 etcdctl --endpoints "$servers" check perf >"$work/speed" 2>&1 || true
+    grep -aoE '(PASS|FAIL|Slowest|Stddev).*' "$work/speed" | sed 's/^/  check perf: /'
+    grep -qx PASS "$work/speed"
 }
 
 # User and role commands, and what they allow.
@@ -317,17 +323,19 @@ common() {
 
 every_command() {
     local part
-    for part in keys_and_values transactions watches leases locks_and_elections cluster health_checks snapshots membership users load_checks; do
+    for part in keys_and_values transactions watches leases locks_and_elections cluster health_checks snapshots membership users data_scale; do
         echo "== $part"
         $part
     done 2>&1 | common
 }
 
 etcdctl_suite() {
+    local status=0
     every_command >"$work/here"
+    check_speed || status=1
     stop_servers
     local side=etcd
     start_servers
     every_command >"$work/there"
-    diff -U 3 --label etcd --label 'this project' "$work/there" "$work/here" && echo 'etcdctl: no difference'
+    diff -U 3 --label etcd --label 'this project' "$work/there" "$work/here" && echo 'etcdctl: no difference' && return $status
 }
