@@ -27,6 +27,7 @@ struct Case {
     start: fn(Node),
     rules: Vec<Rule>,
     seeds: u32,
+    environment: &'static [(&'static str, &'static str)],
     /// Phrases of the report. If there are none, the test must pass.
     report: &'static [&'static str],
 }
@@ -34,13 +35,14 @@ struct Case {
 impl Case {
     /// Returns a case whose servers do nothing, and which must pass with one seed.
     fn new(test: Test) -> Case {
-        Case { test, start: |_| {}, rules: Vec::new(), seeds: 1, report: &[] }
+        Case { test, start: |_| {}, rules: Vec::new(), seeds: 1, environment: &[], report: &[] }
     }
 
     fn check(&self) {
         let output = Command::new(std::env::current_exe().expect("the program has a path"))
             .env(CASE_VARIABLE, self.test.name())
             .env("RAFTLAB_SEEDS", self.seeds.to_string())
+            .envs(self.environment.iter().copied())
             .output()
             .expect("the program starts");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

@@ -79,6 +79,40 @@ async fn deadlines_like_the_default(cluster: Cluster) {
     });
 }
 
+/// Without the hooks in the C library, `Instant` is the real clock, which runs on while a busy
+/// machine pauses the thread.
+async fn deadline_after_a_real_pause(cluster: Cluster) {
+    cluster.client(async |node| {
+        let client = RelayClient::from(node.connect(Server(1)));
+        let context = context_with_deadline(ms(333));
+        std::thread::sleep(ms(20));
+        let start = tokio::time::Instant::now();
+        assert!(client.relay(context, Duration::ZERO, 0).await.is_err());
+        assert_eq!(start.elapsed(), ms(333));
+    });
+}
+
+#[derive(Clone)]
+struct Silent;
+
+impl Relay for Silent {
+    async fn relay(self, _: Context, _: Duration, _: u8) -> Option<Duration> {
+        std::future::pending().await
+    }
+}
+
+/// Repeats the book's two statements until the machine runs them without a pause in between.
+fn context_with_deadline(limit: Duration) -> Context {
+    loop {
+        let start = Instant::now();
+        let mut context = context();
+        context.deadline = Instant::now() + limit;
+        if start.elapsed() < Duration::from_micros(40) {
+            return context;
+        }
+    }
+}
+
 /// Sets a deadline, waits, and reports whether a call still succeeds.
 #[derive(Clone)]
 struct LateCaller(Node, tokio::sync::mpsc::UnboundedSender<bool>);
@@ -194,6 +228,11 @@ pub(crate) fn cases() -> Vec<Case> {
         Case {
             start,
             ..Case::new(Test::new("node_06_like_default", "", deadlines_like_the_default))
+        },
+        Case {
+            start: |node| node.serve(Silent.serve()),
+            environment: &[("RAFTLAB_UNPROTECTED", "1")],
+            ..Case::new(Test::new("node_07_real_pause", "", deadline_after_a_real_pause))
         },
     ]
 }
