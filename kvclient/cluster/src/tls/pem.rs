@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use labrpc::atomic;
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{Error, PemObject};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -20,6 +20,13 @@ pub(crate) fn read_text(file: &Path) -> io::Result<String> {
 pub(crate) fn parse_certificates(text: String) -> io::Result<Vec<CertificateDer<'static>>> {
     match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
         Ok(all) if all.is_empty() => Err(io::Error::other("the file contains no certificate")),
+        // The library shows the text in these two errors as lists of numbers.
+        Err(Error::MissingSectionEnd { .. }) => {
+            Err(io::Error::other("a PEM block has no END line. Copy the whole file again"))
+        }
+        Err(Error::IllegalSectionStart { .. }) => {
+            Err(io::Error::other("a BEGIN line does not end with -----. Copy the whole file again"))
+        }
         result => result.map_err(io::Error::other),
     }
 }

@@ -236,6 +236,22 @@ fn a_copy_of_an_authority_is_not_renewed() -> std::io::Result<()> {
 }
 
 #[test]
+fn truncated_files_are_explained() -> std::io::Result<()> {
+    let folder = tempfile::tempdir()?;
+    make(folder.path(), &[holder("s1", true)], current_year())?;
+    let [authority, certificate, key] =
+        ["ca.pem", "s1.pem", "s1-key.pem"].map(|name| folder.path().join(name));
+    let whole = std::fs::read(&authority)?;
+    let files = Files { authority, certificate, key };
+    for (length, cause) in [(100, "has no END line"), (20, "BEGIN line does not end")] {
+        std::fs::write(&files.authority, &whole[..length])?;
+        let error = Tls::open(files.clone()).err().expect("the file is rejected").to_string();
+        assert!(error.contains("ca.pem") && error.contains(cause), "{error}");
+    }
+    Ok(())
+}
+
+#[test]
 fn files_may_start_with_a_byte_order_mark() -> std::io::Result<()> {
     let folder = tempfile::tempdir()?;
     let server = [holder("s1", true)];
