@@ -1,4 +1,5 @@
 # Runs every etcdctl and etcdutl command against a fresh raftlab cluster and a fresh etcd cluster, and compares the output.
+# The exception is `check perf`, which only the first cluster runs.
 # Values that differ between any two clusters are masked: member and lease IDs, terms, sizes and times.
 
 # Runs etcdctl, and prints the command, its output, and its exit code.
@@ -264,7 +265,7 @@ data_scale() {
 check_speed() {
     timeout 90 etcdctl --endpoints "$servers" check perf >"$work/speed" 2>&1 || true
     grep -aoE '(PASS|FAIL|Slowest|Stddev).*' "$work/speed" | sed 's/^/  check perf: /'
-    grep -qx PASS "$work/speed"
+    grep -qx PASS "$work/speed" || { echo "  check perf did not pass; see $work/speed" && return 1; }
 }
 
 # User and role commands, and what they allow.
