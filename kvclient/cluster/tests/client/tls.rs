@@ -245,7 +245,7 @@ fn truncated_files_are_explained() -> std::io::Result<()> {
     let files = Files { authority, certificate, key };
     for (length, cause) in [(100, "has no END line"), (20, "BEGIN line does not end")] {
         std::fs::write(&files.authority, &whole[..length])?;
-        let error = Tls::open(files.clone()).err().expect("the file is rejected").to_string();
+        let error = Tls::open(files.clone()).expect_err("the file is rejected").to_string();
         assert!(error.contains("ca.pem") && error.contains(cause), "{error}");
     }
     Ok(())

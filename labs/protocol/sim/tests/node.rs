@@ -84,11 +84,11 @@ async fn deadlines_like_the_default(cluster: Cluster) {
 async fn deadline_after_a_real_pause(cluster: Cluster) {
     cluster.client(async |node| {
         let client = RelayClient::from(node.connect(Server(1)));
-        let context = context_with_deadline(ms(333));
+        let context = context_with_deadline(ms(330));
         std::thread::sleep(ms(20));
         let start = tokio::time::Instant::now();
         assert!(client.relay(context, Duration::ZERO, 0).await.is_err());
-        assert_eq!(start.elapsed(), ms(333));
+        assert_eq!(start.elapsed(), ms(330));
     });
 }
 
