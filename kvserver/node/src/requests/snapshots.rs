@@ -171,6 +171,8 @@ impl Snapshotter {
             self.take_lab_snapshot().await
         };
         max_log_bytes.set(None);
+        // The snapshot may have kept compacted revisions, and a full follower stops all writes.
+        self.engine.meter.compaction.notify_one();
 
         if let Ok(Some(Descriptor { index, length, .. })) = snapshot {
             self.engine.meter.metrics.record_snapshot(started_at.elapsed());

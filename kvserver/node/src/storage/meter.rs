@@ -27,7 +27,7 @@ pub(crate) struct Meter {
     pub(crate) leader_gap: watch::Sender<Option<LeaderGap>>,
     /// Whether this server is the leader.
     pub(crate) is_leader: Cell<bool>,
-    /// Notified when a command has compacted the history.
+    /// Notified when a command has compacted the history, or a snapshot no longer needs it.
     pub(crate) compaction: Notify,
     /// Whether the leader refuses writes because its disk is nearly full.
     pub(crate) leader_disk_full: Cell<bool>,

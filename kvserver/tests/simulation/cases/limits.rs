@@ -2,7 +2,7 @@
 
 use super::{Servers, wait_until};
 use futures::future::join_all;
-use kv_cluster::protocol::{Consistency, NodeError};
+use kv_cluster::protocol::{Check, Consistency, NodeError};
 use kv_fixture::etcd::encode_frame;
 use kv_node::etcd::messages::{PutRequest, PutResponse};
 use kv_store::{Command, Delete, Keys, Operation};
@@ -15,6 +15,7 @@ use tokio::time::sleep;
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_store_above_the_quota_of_one_follower_can_be_repaired),
     case!(3, a_write_succeeds_right_after_a_full_store_is_compacted),
+    case!(3, a_follower_frees_its_memory_as_soon_as_its_snapshot_ends),
     case!(1, an_interrupted_backup_does_not_keep_the_store_full),
     case!(3, entries_leave_the_memory_long_before_the_next_snapshot),
     case!(1, waiting_writes_are_limited_in_bytes),
@@ -63,6 +64,30 @@ async fn a_write_succeeds_right_after_a_full_store_is_compacted(servers: &Server
     let revision = execute(servers, Command::Do(delete)).await.expect("deletes work");
     execute(servers, Command::Compact(revision)).await.expect("compaction works");
     write(servers, "a", 1).await.expect("the memory has been freed");
+}
+
+/// A full follower makes the leader reject writes, although the cluster has been repaired.
+async fn a_follower_frees_its_memory_as_soon_as_its_snapshot_ends(servers: &Servers) {
+    servers.start().await;
+    servers.reboot(3, |settings| settings.memory_quota = Some(300_000)).await;
+    write(servers, "large", 400_000).await.expect("there is space");
+    servers.wait_for_problem(3, "memory quota of s3").await;
+    let follower = servers.node(3);
+    let is_full = async || {
+        let checks = follower.checks(context()).await.expect("s3 is running");
+        checks.iter().any(|check| check.fails(Check::MEMORY))
+    };
+
+    servers.machine(3).delay_syncs(Duration::from_millis(150));
+    let repair = async {
+        sleep(Duration::from_millis(20)).await;
+        let delete = Operation::Delete(Delete { keys: Keys::all(), previous: false });
+        let revision = execute(servers, Command::Do(delete)).await.expect("deletes work");
+        execute(servers, Command::Compact(revision)).await.expect("compaction works");
+    };
+    let (snapshot, ()) = futures::join!(follower.snapshot(context()), repair);
+    snapshot.expect("s3 is running").expect("it is taken");
+    assert!(!is_full().await);
 }
 
 async fn an_interrupted_backup_does_not_keep_the_store_full(servers: &Servers) {
