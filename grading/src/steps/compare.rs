@@ -6,6 +6,10 @@ use tracecheck::read::Reader;
 use tracecheck::schema::{Header, Record};
 use tracecheck::{Offline, Verdict, Verdicts};
 
+/// The rules about what a server reports to its service: a confirmed read, and a finished change.
+/// [`to_steps`] writes neither.
+const NOT_IN_STEPS: [&str; 2] = ["K4", "M5"];
+
 /// The result of judging one run in both forms.
 #[derive(Debug)]
 pub struct Comparison {
@@ -50,7 +54,11 @@ pub fn compare(header: &Header, records: Vec<Record>) -> Option<Comparison> {
 fn describe_difference(of_events: &Verdicts, of_steps: &Verdicts) -> Option<String> {
     match (of_events.failed().next(), of_steps.failed().next()) {
         (Some(_), Some(_)) => return None,
-        (Some(violation), None) => return Some(format!("only the events violate {violation}")),
+        (Some(_), None) => {
+            let mut violations = of_events.failed();
+            let missed = violations.find(|violation| !NOT_IN_STEPS.contains(&violation.rule.id))?;
+            return Some(format!("only the events violate {missed}"));
+        }
         (None, Some(violation)) => return Some(format!("only the steps violate {violation}")),
         (None, None) => {}
     }

@@ -42,6 +42,8 @@ const EXCEPTIONS: &[&str] = &[
     "263-candidate-keeps-its-term",
     // A late heartbeat of the old term is like a delayed one. Only the labs forbid it.
     "265-ex-leader-sends-heartbeats",
+    // Outside the labs, M1 lets one joint configuration follow another that shares a set of voters.
+    "350-joint-configuration-never-left",
 ];
 
 /// Counts the runs that were selected.
