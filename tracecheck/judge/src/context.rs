@@ -61,7 +61,7 @@ use tracecheck_schema::{
 pub(crate) struct VoteRequest {
     pub(crate) at: Stamp,
     pub(crate) state: Option<State>,
-    /// Whether a later input of its step has ended the candidacy, and may have changed the log.
+    /// Whether its step has already ended the candidacy, and may have changed the log since.
     pub(crate) is_overtaken: bool,
 }
 
@@ -341,8 +341,10 @@ impl Context {
         match record.event {
             Event::VoteRequest { term, .. } => {
                 let has_ended = |state: State| state.term != term || state.role == Role::Follower;
-                let is_overtaken =
-                    view.step.has_several_inputs && record.state.is_some_and(has_ended);
+                let has_won = self.coverage.properties.marks_steps
+                    && record.state.is_some_and(|state| state.role == Role::Leader);
+                let is_overtaken = has_won
+                    || (view.step.has_several_inputs && record.state.is_some_and(has_ended));
                 let request = VoteRequest { at: record.at, state: record.state, is_overtaken };
                 self.vote_requests.get_or_default((term, server)).push(request);
             }

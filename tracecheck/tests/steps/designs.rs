@@ -398,3 +398,25 @@ fn joint_configurations_may_follow_each_other_if_they_share_a_set_of_voters() {
     assert_eq!(change(&[0, 1]), "");
     assert_eq!(change(&[1]), "M1");
 }
+
+#[test]
+fn the_only_voter_may_ask_learners_in_the_step_in_which_it_wins() {
+    let mut run = Run::start("assumed");
+    for start in &mut run.lines {
+        start["voters"] = json!([0]);
+    }
+    let state = json!({ "term": 1, "role": "leader", "votedFor": 0 });
+    let request = run.step(0, state, json!({})).send(json!({ "type": "RequestVote", "to": 1 }));
+    run.receive(1, request, json!({ "term": 1, "votedFor": 0 })).reply(request, true);
+    assert_eq!(run.objections(), "");
+}
+
+#[test]
+fn each_timeout_may_ask_other_servers_for_pre_votes() {
+    let mut run = Run::start("assumed");
+    for voter in [1, 2, 1] {
+        run.step(0, json!({ "role": "preCandidate" }), json!({ "timeout": true }));
+        run.send(json!({ "type": "PreVote", "to": voter, "term": 1 }));
+    }
+    assert_eq!(run.objections(), "");
+}

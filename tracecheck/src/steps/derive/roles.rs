@@ -117,13 +117,20 @@ impl Deriver<'_> {
         }
 
         // The requests describe the log of this step, even if other threads send them later.
-        if is_new && after.role != Role::Leader {
+        // The only voter wins at once, but may still ask the learners.
+        let requests = self.shared.sent_terms.campaigns.get(&(server_id, self.step.incarnation));
+        let sends_requests = requests.is_some_and(|terms| terms.contains(&term));
+        if is_new && (after.role != Role::Leader || sends_requests) {
             self.record(Event::VoteRequest { server_id, term });
         }
     }
 
-    /// Records the start of a round of pre-votes. It is a new one if a server is asked again.
+    /// Records the start of a round of pre-votes. It is a new one after a timeout, or if a server is
+    /// asked again.
     fn request_pre_votes(&mut self) {
+        if self.step.timeout {
+            self.own.campaign.pre_votes = None;
+        }
         for message in self.step.sent().iter().filter(|it| it.r#type == MessageType::PreVote) {
             let Some(to) = message.to.as_ref().map(|name| self.run.server(name)) else { continue };
             match &mut self.own.campaign.pre_votes {
