@@ -9,6 +9,9 @@ use tracecheck::{Offline, Verdict, Verdicts};
 /// The rules about what a server reports to its service: a confirmed read, and a finished change.
 /// [`to_steps`] writes neither.
 const NOT_IN_STEPS: [&str; 2] = ["K4", "M5"];
+/// The rules with checks that only warn about steps: a late message of a former leader is like a
+/// delayed one, and a snapshot may be stored where no step shows it.
+const WARNINGS_IN_STEPS: [&str; 2] = ["DS5", "L10"];
 
 /// The result of judging one run in both forms.
 #[derive(Debug)]
@@ -50,13 +53,18 @@ pub fn compare(header: &Header, records: Vec<Record>) -> Option<Comparison> {
     Some(Comparison { steps, is_unsafe: of_events.failed().next().is_some(), difference })
 }
 
+/// Whether it is intended that steps pass although their events violate this rule.
+fn may_pass_as_steps(rule: &str, of_steps: &Verdicts) -> bool {
+    let has_warning = of_steps.warnings().iter().any(|warning| warning.violation.rule.id == rule);
+    NOT_IN_STEPS.contains(&rule) || (has_warning && WARNINGS_IN_STEPS.contains(&rule))
+}
+
 /// An unsafe run may break another rule as steps, because they show less.
 fn describe_difference(of_events: &Verdicts, of_steps: &Verdicts) -> Option<String> {
     match (of_events.failed().next(), of_steps.failed().next()) {
         (Some(_), Some(_)) => return None,
         (Some(_), None) => {
-            let mut violations = of_events.failed();
-            let missed = violations.find(|violation| !NOT_IN_STEPS.contains(&violation.rule.id))?;
+            let missed = of_events.failed().find(|it| !may_pass_as_steps(it.rule.id, of_steps))?;
             return Some(format!("only the events violate {missed}"));
         }
         (None, Some(violation)) => return Some(format!("only the steps violate {violation}")),
