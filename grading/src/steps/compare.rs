@@ -10,7 +10,7 @@ use tracecheck::{Offline, Verdict, Verdicts};
 /// [`to_steps`] writes neither.
 const NOT_IN_STEPS: [&str; 2] = ["K4", "M5"];
 /// The rules with checks that only warn about steps: a late message of a former leader is like a
-/// delayed one, and a snapshot may be stored where no step shows it.
+/// delayed one, and a log may be compacted before the snapshot that a leader offers is stored.
 const WARNINGS_IN_STEPS: [&str; 2] = ["DS5", "L10"];
 
 /// The result of judging one run in both forms.

@@ -28,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Longer runs are not compared, because this program is not optimised.
 const MAX_EVENTS: u64 = 20_000;
 
-/// The mutants with runs whose bug shows in only one of the two forms. Those runs are skipped.
+/// The mutants with runs that are unsafe only as events. Those runs are skipped.
 const EXCEPTIONS: &[&str] = &[
     // Steps show the index of a stored snapshot, but not the one that the service gave with it.
     "31-snapshot-index-too-low",
@@ -37,9 +37,6 @@ const EXCEPTIONS: &[&str] = &[
     // A start's state counts as the disk. Losing a term that no sync has shown is only a warning.
     "75-term-forgotten",
     "808-empty-log-is-first-start",
-    // Only steps show which input caused a write, so only they reveal this before it does harm.
-    "92-follower-appends-commands",
-    "2252-follower-starts-a-change",
     // If no step applies a snapshot, L8 is reported as not checked.
     "101-snapshot-not-delivered",
     "399-only-first-snapshot-installed",
@@ -47,9 +44,17 @@ const EXCEPTIONS: &[&str] = &[
     "263-candidate-keeps-its-term",
     // A late heartbeat of the old term is like a delayed one. Only the labs forbid it.
     "265-ex-leader-sends-heartbeats",
-    "390-ex-leader-keeps-its-timers",
     // Outside the labs, M1 lets one joint configuration follow another that shares a set of voters.
     "350-joint-configuration-never-left",
+];
+
+/// The mutants whose bug can show as steps in a run whose events are safe. Those runs are skipped.
+const FOUND_ONLY_AS_STEPS: &[&str] = &[
+    // L11 checks that a follower's entries come from a leader only if the trace marks its steps.
+    "92-follower-appends-commands",
+    "2252-follower-starts-a-change",
+    // For steps, DS5 warns about every AppendEntries that leaves after its sender has stepped down.
+    "390-ex-leader-keeps-its-timers",
 ];
 
 /// Counts the runs that were selected.
@@ -187,7 +192,8 @@ fn compare_sample(
                 totals.skipped += 1;
                 continue;
             };
-            if comparison.difference.is_some() && EXCEPTIONS.contains(&id) {
+            let exceptions = if comparison.is_unsafe { EXCEPTIONS } else { FOUND_ONLY_AS_STEPS };
+            if comparison.difference.is_some() && exceptions.contains(&id) {
                 totals.skipped += 1;
                 continue;
             }

@@ -61,8 +61,10 @@ use tracecheck_schema::{
 pub(crate) struct VoteRequest {
     pub(crate) at: Stamp,
     pub(crate) state: Option<State>,
-    /// Whether its step has already ended the candidacy, and may have changed the log since.
+    /// Whether a later input of its step has ended the candidacy, and may have changed the log.
     pub(crate) is_overtaken: bool,
+    /// Whether the only voter has won in the same step, and may have appended an entry since.
+    pub(crate) has_won: bool,
 }
 
 /// A voter's first VoteConfirm for a candidate and term.
@@ -343,9 +345,10 @@ impl Context {
                 let has_ended = |state: State| state.term != term || state.role == Role::Follower;
                 let has_won = self.coverage.properties.marks_steps
                     && record.state.is_some_and(|state| state.role == Role::Leader);
-                let is_overtaken = has_won
-                    || (view.step.has_several_inputs && record.state.is_some_and(has_ended));
-                let request = VoteRequest { at: record.at, state: record.state, is_overtaken };
+                let is_overtaken =
+                    view.step.has_several_inputs && record.state.is_some_and(has_ended);
+                let request =
+                    VoteRequest { at: record.at, state: record.state, is_overtaken, has_won };
                 self.vote_requests.get_or_default((term, server)).push(request);
             }
             Event::VoteConfirm { candidate_server_id, term, .. } => {

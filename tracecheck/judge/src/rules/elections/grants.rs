@@ -217,9 +217,9 @@ impl RefusedVote<'_> {
     fn has_any_reason(&self, at: Stamp) -> bool {
         // If the trace does not show the candidate's log, it may have been behind.
         let may_be_behind = match self.cx.answered_request(self.voter, self.term, self.candidate) {
-            Some(VoteRequest { state: Some(state), is_overtaken: false, .. }) => {
-                !has_recent_enough_log(&state, &self.voter_state)
-            }
+            Some(VoteRequest {
+                state: Some(state), is_overtaken: false, has_won: false, ..
+            }) => !has_recent_enough_log(&state, &self.voter_state),
             _ => true,
         };
         let State { term, voted_for, .. } = self.voter_state;
