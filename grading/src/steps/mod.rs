@@ -36,8 +36,9 @@ const EXCEPTIONS: &[&str] = &[
     "70-no-own-vote",
     // A start's state counts as the disk. Losing a term that no sync has shown is only a warning.
     "75-term-forgotten",
+    // No step shows that the lost vote had reached the disk, and no other server had seen it.
     "808-empty-log-is-first-start",
-    // If no step applies a snapshot, L8 is reported as not checked.
+    // If no step applies a snapshot, L8 is reported as checked only in part.
     "101-snapshot-not-delivered",
     "399-only-first-snapshot-installed",
     // The kit records a candidate's own vote only in a new term, so E4 counts one vote too few.
@@ -53,7 +54,7 @@ const FOUND_ONLY_AS_STEPS: &[&str] = &[
     // L11 checks that a follower's entries come from a leader only if the trace marks its steps.
     "92-follower-appends-commands",
     "2252-follower-starts-a-change",
-    // For steps, DS5 warns about every AppendEntries that leaves after its sender has stepped down.
+    // Steps can get a DS5 warning for an AppendEntries that leaves after its sender has stepped down.
     "390-ex-leader-keeps-its-timers",
 ];
 

@@ -2,7 +2,7 @@
 //!
 //! A deadline that the caller has chosen works as in tarpc. Without one, each call gets
 //! [`CALL_TIMEOUT`], however old its context is, because projects reuse contexts for retries. Such a
-//! context is recognised by its trace ID, which repeats the deadline and is otherwise unused.
+//! context is recognised by its trace ID, which repeats the deadline. Tracing does not use it.
 //!
 //! - Choice: its deadline is [a nanosecond early](DEFAULT_OFFSET), so that setting one changes it.
 //! - Reason: `deadline` is a public field of a `Copy` type, so assigning the same value leaves no
