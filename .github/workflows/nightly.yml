@@ -1,4 +1,4 @@
-# Runs the long checks on Linux. They are not required for merging, and use more than ten hours of Actions minutes:
+# Runs the long checks on Linux. They are not required for merging, and use many hours of Actions minutes:
 # `.ci/nightly --summary` prints the recorded time of each step. To run them every night, set the repository variable
 # RAFTLAB_NIGHTLY to `true`.
 name: nightly
