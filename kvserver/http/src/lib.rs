@@ -40,7 +40,7 @@ mod watch;
 mod write;
 
 pub use forwarder::{Forwarder, Node, Sessions};
-pub use listen::ListenAddress;
+pub use listen::{ListenAddress, listen_on};
 pub use server::{Backend, HttpServer, Limits, ServerOptions};
 
 use axum::Router;

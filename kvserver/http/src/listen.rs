@@ -14,11 +14,13 @@ use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::task::Poll;
 use std::thread;
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 
 /// Interval between DNS lookups.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
+/// The requested listen backlog. The system lowers it to its limit: `net.core.somaxconn` on Linux.
+const MAX_BACKLOG: u32 = i32::MAX as u32;
 
 /// The address to listen on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,7 +115,7 @@ impl ListenAddress {
             if known_addresses.contains(&address) {
                 continue;
             }
-            match TcpListener::bind(address) {
+            match listen_on(address) {
                 Ok(socket) => {
                     tracing::info!(
                         "{} now also resolves to {address}; listening there",
@@ -130,6 +132,26 @@ impl ListenAddress {
         }
         result
     }
+}
+
+/// Opens a non-blocking socket with the longest listen backlog that the system allows. With the
+/// usual backlog of 128, Linux delays or resets connections in a larger burst.
+///
+/// # Errors
+/// Fails in the same cases as [`TcpListener::bind`], and if no runtime can be created.
+///
+/// # Panics
+/// Panics if it is called from an async task.
+pub fn listen_on(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    // `SO_REUSEADDR` lets a restarted server bind its port at once. On Windows, it would also allow
+    // binding a port that is in use.
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.bind(address)?;
+
+    // Tokio listens only in a runtime, and the one that will accept may not exist yet.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    runtime.block_on(async { socket.listen(MAX_BACKLOG)?.into_std() })
 }
 
 /// Accepts connections from several sockets, including ones that are added later.

@@ -7,7 +7,7 @@
 //! other machines can reach, even if that becomes apparent only when its host name is resolved.
 
 use crate::Failure;
-use kv_http::ListenAddress;
+use kv_http::{ListenAddress, listen_on};
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::thread;
@@ -100,7 +100,7 @@ impl Socket {
         let mut last_warning = String::new();
         loop {
             let reason = match self.resolve() {
-                Ok(Resolved { addresses, warning }) => match bind(&addresses, TcpListener::bind) {
+                Ok(Resolved { addresses, warning }) => match bind(&addresses, listen_on) {
                     Ok(socket) => {
                         // For an IP address, it was logged with the warnings about the settings.
                         if self.listen_address.is_host_name()

@@ -48,6 +48,28 @@ fn idle_connections_to_all_ports_leave_files_for_snapshots() {
     assert!(!server.output_lines().concat().contains("Too many open files"));
 }
 
+/// Other systems limit the backlog to 128 by default.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_burst_of_connections_waits_for_a_busy_server_on_the_http_ports() {
+    use nix::sys::signal::Signal::SIGSTOP;
+    use std::time::Duration;
+
+    let somaxconn = std::fs::read_to_string("/proc/sys/net/core/somaxconn").expect("Linux has it");
+    let somaxconn: usize = somaxconn.trim().parse().expect("a number");
+    let cluster = Cluster::new(2);
+    let (server, [_, http, etcd, health]) = start(&cluster, &[]);
+
+    // A closed connection stays in the backlog until the server accepts it.
+    server.signal(SIGSTOP);
+    for address in [http, etcd, health] {
+        for count in 1..somaxconn.min(300) {
+            let result = TcpStream::connect_timeout(&address, Duration::from_secs(10));
+            assert!(result.is_ok(), "connection {count} to {address}: {result:?}");
+        }
+    }
+}
+
 /// Offers TLS 1.`minor` and nothing newer. Returns whether the server continues the handshake.
 fn accepts_tls(address: SocketAddr, minor: u8) -> bool {
     const HANDSHAKE: u8 = 0x16;
