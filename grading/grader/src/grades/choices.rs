@@ -150,7 +150,12 @@ impl Choices {
             let id = member.submission_for(&part).unwrap_or(&key);
             // What a flag offers does not identify it, and kit 0.6.0 did not store that.
             for old in self.dismissed(id, &part).iter().chain(self.dismissed(&key, &part)) {
-                flags.retain(|flag| flag.message != old.message || flag.concern != old.concern);
+                // Kit 0.7.0 stored doubts about the order as doubts about the version.
+                let is_same = |flag: &Flag| {
+                    flag.message == old.message
+                        && (flag.concern == old.concern || flag.concern == Concern::Order)
+                };
+                flags.retain(|flag| !is_same(flag));
             }
             if let Some(Choice::Time { submitted, .. }) = self.get(id, &part) {
                 flags.retain(|flag| {

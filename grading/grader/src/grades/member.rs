@@ -100,6 +100,13 @@ impl Timing {
             is_earlier_attempt: false,
         })
     }
+
+    /// Returns whether the work may be from after the course's deadline, so that an earlier version
+    /// can count. Work without a time may be from the end of an extension.
+    pub(super) fn may_be_after_deadline(&self, rubric: &Rubric) -> bool {
+        let latest = self.submitted.as_ref().map_or(self.due, |submitted| submitted.time);
+        latest.duration_since(self.deadline) > rubric.grace
+    }
 }
 
 impl Member {
@@ -329,17 +336,21 @@ fn flags_for(
         _ => 0,
     };
 
+    let may_be_after_deadline = timing.is_some_and(|timing| timing.may_be_after_deadline(rubric));
+
     let mut flags = Vec::new();
     let mut about_times = Vec::new();
     for flag in &submission.flags {
         match &flag.concern {
-            Concern::Version | Concern::Team | Concern::Sources => flags.push(flag.clone()),
+            Concern::Version | Concern::Order | Concern::Team | Concern::Sources => {
+                flags.push(flag.clone())
+            }
             Concern::Penalty { due: other }
                 if days(time) > 0 && (other.is_none() || *other > due) =>
             {
                 flags.push(flag.clone())
             }
-            Concern::Untimed if days(time) > 0 || submission.marked_late => {
+            Concern::Untimed if may_be_after_deadline || submission.marked_late => {
                 flags.push(flag.clone())
             }
             Concern::Lateness { other } => {

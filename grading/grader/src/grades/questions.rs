@@ -151,7 +151,7 @@ impl Gradebook {
                 Concern::Team => {
                     "Put that lab's teams in a column such as `Lab 2 team` of the class list"
                 }
-                Concern::Lateness { .. } => {
+                Concern::Lateness { .. } | Concern::Order => {
                     "Correct the time in submissions.csv, or without an import in the list"
                 }
                 Concern::Penalty { .. } => {

@@ -3,7 +3,7 @@
 use crate::grades::attempts::Attempt;
 use crate::grades::member::{Member, PEOPLE_FILE};
 use crate::grades::store::Store;
-use crate::submissions::{Batch, Flag, TimeSource};
+use crate::submissions::{Batch, Concern, Flag, TimeSource};
 use labs::error::CliError;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +51,9 @@ pub(crate) fn add_flags(batch: &mut Batch, store: &Store) -> Result<(), CliError
     }
 
     for submission in &mut batch.submissions {
-        if is_stale && submission.submitted_at.is_none() && submission.flags.is_empty() {
+        // A doubt about an earlier upload is shown only in some cases.
+        let is_flagged = submission.flags.iter().any(|flag| flag.concern != Concern::Untimed);
+        if is_stale && submission.submitted_at.is_none() && !is_flagged {
             let message = "The list of times lacks this upload, and may be out of date.";
             submission.flags.push(Flag::maybe_later(message));
         }

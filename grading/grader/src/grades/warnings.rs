@@ -217,13 +217,20 @@ impl Row {
         flags.retain(|part, flags| {
             let points = self.student.points(part);
             let is_earlier_work = timing.get(part).is_some_and(|timing| timing.is_earlier_attempt);
+            let may_be_after_deadline = match timing.get(part) {
+                Some(timing) => timing.may_be_after_deadline(&self.rubric),
+                // An upload from Canvas that lacks a time has no timing.
+                None => self.rubric.deadlines.contains_key(part),
+            };
             // A flag matters if the part is late. Otherwise, a flag about the newest code being the
             // solution matters only if that code counts, and any other only if points are missing.
             flags.retain(|flag| match flag.concern {
-                Concern::Untimed if !is_earlier_work => late.contains_key(part),
+                Concern::Untimed if !is_earlier_work && !may_be_after_deadline => false,
                 Concern::Solution(_) => late.contains_key(part) || !is_earlier_work,
                 // The other time can also take points away, or let another version count.
-                Concern::Lateness { .. } | Concern::Team | Concern::Sources => true,
+                Concern::Lateness { .. } | Concern::Order | Concern::Team | Concern::Sources => {
+                    true
+                }
                 Concern::Penalty { .. } => late.contains_key(part) || is_earlier_work,
                 _ if flag.is_about_missing_work() && !self.student.parts.contains_key(part) => true,
                 _ => late.contains_key(part) || points.points < points.max,

@@ -28,9 +28,10 @@ use std::process::{Command, ExitCode, Stdio};
 const SEEDS_VARIABLE: &str = "RAFTLAB_TERMS";
 /// These terms depend on an earlier upload (0), a merged line of work (26), a stale list of times
 /// (45, 62, 81, 187), late days that move (111), machines that have an earlier lab (421), and a
-/// teammate's replaced upload (603), a group with a participant's number (29), and an extension that
-/// was imported in another zone (78). After a change to the generator, choose again.
-const DEFAULT_SEEDS: &str = "0..5,10,12,26,29,45,62,78,81,111,187,421,603";
+/// teammate's replaced upload (603), a group with a participant's number (29), an extension that was
+/// imported in another zone (78), an upload without a time during an extension (20827014), and a stale
+/// list that reorders a team's uploads (20827985). After a change to the generator, choose again.
+const DEFAULT_SEEDS: &str = "0..5,10,12,26,29,45,62,78,81,111,187,421,603,20827014,20827985";
 /// The first argument of a process that plays terms. They need their own, because commands print,
 /// and use the process's directory and kit.
 const PLAYER: &str = "--play-terms";

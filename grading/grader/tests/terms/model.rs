@@ -29,7 +29,8 @@ pub(super) enum Ambiguity {
     Extension,
     /// Moodle's folder has two uploads.
     KeptFiles,
-    /// Canvas's report has no time for an upload that a late one has replaced.
+    /// Canvas's report has no time for an upload that a late one has replaced, or for one that may
+    /// have come during an extension.
     Untimed,
 }
 
@@ -202,7 +203,7 @@ impl<'a> Model<'a> {
             return Some(Ambiguity::Extension);
         }
         if term.site.uses_late_report
-            && is_late
+            && (is_late || term.labs[lab].extensions[student] > 0)
             && now > deadline(lab)
             && uploads.clone().count() > 1
         {

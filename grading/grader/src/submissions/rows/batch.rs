@@ -248,7 +248,7 @@ fn doubt_about_order(teammates: &Submission, last: &Submission) -> Option<Flag> 
     )?;
     let message =
         format!("`{}` may be the team's last upload. {}", teammates.platform_name, doubt.message);
-    Some(Flag::new(message, Concern::Version))
+    Some(Flag::new(message, Concern::Order))
 }
 
 /// Returns the last of a student's uploads, with the others.

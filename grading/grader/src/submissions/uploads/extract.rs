@@ -48,12 +48,20 @@ pub(super) fn check_superseded(
                 "{used} was graded, but {name} has other code, and may be newer."
             )));
         }
-        if upload.submitted_at.is_none() && !upload.marked_late && !earlier.files.is_empty() {
-            let message = format!("{name} may have been on time, but its time is unknown.");
-            untimed = Some(Flag::new(message, Concern::Untimed));
+        if submission.submitted_at.is_none() {
+            // A platform does not mark an upload during an extension as late.
+            if differs && submission.is_marked_on_time() {
+                untimed = Some(format!(
+                    "The time of {used} is unknown. If it is after the course's deadline, {name} \
+                     may count instead."
+                ));
+            }
+        } else if upload.submitted_at.is_none() && !upload.marked_late && !earlier.files.is_empty()
+        {
+            untimed = Some(format!("{name} may have been on time, but its time is unknown."));
         }
     }
-    untimed.filter(|_| submission.submitted_at.is_some())
+    untimed.map(|message| Flag::new(message, Concern::Untimed))
 }
 
 /// Extracts the files of one submission.

@@ -73,12 +73,14 @@ pub enum Concern {
     },
     /// The part has two sources for the student, or another one than was recorded.
     Sources,
-    /// An earlier upload has no time, and may have been on time.
+    /// An earlier upload may be the last one before the deadline, but a time is missing.
     Untimed,
     /// The work counts for students who were not in its team when it was imported.
     Team,
     /// More lines of work were merged than are graded for this part.
     Lines(String),
+    /// Another source of times would make a teammate's upload the last one.
+    Order,
 }
 
 impl Flag {
