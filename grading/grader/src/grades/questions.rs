@@ -158,7 +158,7 @@ impl Gradebook {
                     "Add the extension to the class list, or import the right list of times"
                 }
                 Concern::Sources => "Delete or correct the wrong row in submissions.csv",
-                Concern::Untimed => "Enter the upload's time",
+                Concern::Untimed => "Enter the time of each of the student's uploads",
                 _ => "Correct or delete the wrong upload, or its row in submissions.csv",
             };
             options.push((format!("{first_step}, and repeat the run"), Action::Repeat(commands)));

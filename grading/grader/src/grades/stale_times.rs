@@ -51,7 +51,7 @@ pub(crate) fn add_flags(batch: &mut Batch, store: &Store) -> Result<(), CliError
     }
 
     for submission in &mut batch.submissions {
-        // A doubt about an earlier upload is shown only in some cases.
+        // `Untimed` does not replace this doubt, because it is shown only with an extension.
         let is_flagged = submission.flags.iter().any(|flag| flag.concern != Concern::Untimed);
         if is_stale && submission.submitted_at.is_none() && !is_flagged {
             let message = "The list of times lacks this upload, and may be out of date.";

@@ -255,3 +255,42 @@ fn a_late_report_without_the_lab_gives_no_times() {
         course.try_grade("import --class ./class ./one --part lab2a --times ./late.csv").is_err()
     );
 }
+
+#[test]
+fn uploads_without_times_need_a_decision_only_with_an_extension() {
+    let course = Course::new("id\n4101\n");
+    course.write("one/frostana_4101_880001_election.rs", "+++++++");
+    course.write("two/frostana_4101_880002_election.rs", "+++");
+    course.import("./one --part lab2a");
+    course.import("./two --part lab2a");
+    assert_eq!(course.run(""), "4101 3");
+
+    course.write("class/class.csv", "id,extra days\n4101,2\n");
+    assert_eq!(course.run(""), "4101 3?");
+    let enter_time = |row: usize, time: &str| {
+        let mut rows = Vec::from_iter(course.read(TABLE).lines().map(str::to_owned));
+        rows[row] = rows[row].replacen("lab2a,,", &format!("lab2a,{time},"), 1);
+        course.write(TABLE, &rows.join("\n"));
+    };
+    enter_time(2, "2020-10-02 12:00");
+    assert_eq!(course.run(""), "4101 3?");
+    enter_time(1, "2020-10-01 12:00");
+    assert_eq!(course.run(""), "4101 7");
+}
+
+#[test]
+fn a_team_needs_a_decision_only_if_the_sources_disagree_about_its_last_upload() {
+    // By the download, Ana uploaded at 10:00 and Bo at 11:00.
+    for (ana, bo, totals) in [
+        ("05:00", "06:00", "ana 10, bo 10"),
+        ("10:00", "09:00", "ana 10?, bo 10?"),
+        ("12:00", "11:00", "ana 10?, bo 10?"),
+    ] {
+        let course = Course::new("id,team\nana,T1\nbo,T1\n");
+        course.write("class/Lab_ana_attempt_2020-10-01-10-00-00_election.rs", "++++++++++ ana");
+        course.write("class/Lab_bo_attempt_2020-10-01-11-00-00_election.rs", "++++++++++ bo");
+        let times = format!("id,time\nana,2020-10-01 {ana}\nbo,2020-10-01 {bo}\n");
+        course.write("class/times.csv", &times);
+        assert_eq!(course.run("--part lab2a"), totals, "{times}");
+    }
+}

@@ -123,6 +123,7 @@ fn only_flags_that_can_change_points_are_asked_and_they_stay_dismissed() {
         (lateness("2020-10-03 18:00"), LATE, 5, None),
         (flag(Concern::Untimed), LATE, 5, Some(16.0)),
         (flag(Concern::Untimed), ON_TIME, 3, None),
+        (flag(Concern::Order), ON_TIME, 5, Some(20.0)),
         (lines(), LATE, 5, Some(16.0)),
         (lines(), ON_TIME, 3, Some(12.0)),
         (lines(), ON_TIME, 5, None),
@@ -167,6 +168,14 @@ fn missing_work_is_not_a_zero_until_staff_say_so() {
         class.decide(&options[1], 1, 0.0);
         assert_zero(&run(), true);
     }
+}
+
+#[test]
+fn a_doubt_about_the_order_that_kit_0_7_0_dismissed_stays_dismissed() {
+    let class = Class::new();
+    let old = r#"{"ana":{"lab2a":{"dismissed":[{"message":"In doubt.","concern":"version"}]}}}"#;
+    write_file(class.store.path.join("choices.json"), old);
+    assert_eq!(answers(&class.run(&["lab2a"], ON_TIME, 3, Some(flag(Concern::Order))), 0), []);
 }
 
 #[test]

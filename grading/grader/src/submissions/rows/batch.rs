@@ -242,13 +242,23 @@ impl Batch {
 
 /// Returns a flag if another source dates a teammate's upload after the one that counts as the last.
 fn doubt_about_order(teammates: &Submission, last: &Submission) -> Option<Flag> {
-    let mut doubts = teammates.flags.iter();
-    let doubt = doubts.find(
-        |flag| matches!(flag.concern, Concern::Lateness { other } if other > last.submitted_at),
-    )?;
+    let doubt = doubt_about_time(teammates).or(doubt_about_time(last))?;
+    let other_time = |upload: &Submission| match doubt_about_time(upload).map(|flag| &flag.concern)
+    {
+        Some(Concern::Lateness { other }) => *other,
+        _ => upload.submitted_at,
+    };
+    if other_time(teammates) < other_time(last) {
+        return None;
+    }
     let message =
         format!("`{}` may be the team's last upload. {}", teammates.platform_name, doubt.message);
     Some(Flag::new(message, Concern::Order))
+}
+
+/// Returns the flag with which another source gives an upload another time.
+fn doubt_about_time(upload: &Submission) -> Option<&Flag> {
+    upload.flags.iter().find(|flag| matches!(flag.concern, Concern::Lateness { other: Some(_) }))
 }
 
 /// Returns the last of a student's uploads, with the others.

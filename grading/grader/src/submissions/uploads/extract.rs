@@ -50,7 +50,7 @@ pub(super) fn check_superseded(
         }
         if submission.submitted_at.is_none() {
             // A platform does not mark an upload during an extension as late.
-            if differs && submission.is_marked_on_time() {
+            if differs && submission.is_marked_on_time() && untimed.is_none() {
                 untimed = Some(format!(
                     "The time of {used} is unknown. If it is after the course's deadline, {name} \
                      may count instead."
