@@ -285,6 +285,7 @@ fn a_team_needs_a_decision_only_if_the_sources_disagree_about_its_last_upload() 
         ("05:00", "06:00", "ana 10, bo 10"),
         ("10:00", "09:00", "ana 10?, bo 10?"),
         ("12:00", "11:00", "ana 10?, bo 10?"),
+        ("12:00", "09:00", "ana 10?, bo 10?"),
     ] {
         let course = Course::new("id,team\nana,T1\nbo,T1\n");
         course.write("class/Lab_ana_attempt_2020-10-01-10-00-00_election.rs", "++++++++++ ana");
@@ -293,4 +294,33 @@ fn a_team_needs_a_decision_only_if_the_sources_disagree_about_its_last_upload() 
         course.write("class/times.csv", &times);
         assert_eq!(course.run("--part lab2a"), totals, "{times}");
     }
+}
+
+/// Returns a course in which the team's download has Bo's worse upload at 11:00, and Ana's at 12:00.
+fn course_with_team() -> Course {
+    let course = Course::new("id,team\nana,T1\nbo,T1\n");
+    course.write("one/Lab_ana_attempt_2020-10-01-12-00-00_election.rs", ALL);
+    course.write("one/Lab_bo_attempt_2020-10-01-11-00-00_election.rs", "+++");
+    course
+}
+
+fn import_with_times(course: &Course, ana: &str, bo: &str) {
+    course.write("times.csv", &format!("id,time\nana,2020-10-01 {ana}\nbo,2020-10-01 {bo}\n"));
+    course.import("./one --part lab2a --times ./times.csv");
+}
+
+#[test]
+fn an_earlier_list_does_not_cancel_the_downloads_order() {
+    let course = course_with_team();
+    import_with_times(&course, "09:00", "13:00");
+    import_with_times(&course, "09:00", "11:00");
+    assert_eq!(course.run(""), "ana 3?, bo 3?");
+}
+
+#[test]
+fn a_question_about_the_order_names_the_upload_whose_time_is_in_doubt() {
+    let course = course_with_team();
+    import_with_times(&course, "12:00", "13:00");
+    assert_eq!(course.run(""), "ana 3?, bo 3?");
+    assert!(course.read("grades/grades.json").contains("11-00-00_election.rs` is in doubt"));
 }

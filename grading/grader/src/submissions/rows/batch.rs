@@ -1,6 +1,7 @@
 //! Groups the rows of some parts into one submission for each student or team.
 
 use super::derive::{Derived, HandIn, Origin};
+use super::listed_times::DOWNLOAD;
 use super::table;
 use crate::say::some_of;
 use crate::submissions::lists::class_list::ClassList;
@@ -9,6 +10,7 @@ use crate::submissions::owners::link::{MatchedClass, link_owners};
 use crate::submissions::owners::nearest::Nearest;
 use crate::submissions::uploads::flags::{Concern, Flag};
 use crate::submissions::uploads::submission::{Submission, TimeSource};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -240,25 +242,38 @@ impl Batch {
     }
 }
 
-/// Returns a flag if another source dates a teammate's upload after the one that counts as the last.
+/// Returns a flag if a teammate's upload may be later than the one that counts as the last.
+///
+/// The doubts of two uploads can come from different sources, so each time that any source gives is
+/// possible. Only the download's own times settle the order.
 fn doubt_about_order(teammates: &Submission, last: &Submission) -> Option<Flag> {
-    let doubt = doubt_about_time(teammates).or(doubt_about_time(last))?;
-    let other_time = |upload: &Submission| match doubt_about_time(upload).map(|flag| &flag.concern)
+    if let (Some(teammates), Some(last)) = (time_in_download(teammates), time_in_download(last))
+        && teammates < last
     {
-        Some(Concern::Lateness { other }) => *other,
-        _ => upload.submitted_at,
-    };
-    if other_time(teammates) < other_time(last) {
         return None;
     }
-    let message =
-        format!("`{}` may be the team's last upload. {}", teammates.platform_name, doubt.message);
+
+    let start = format!("`{}` may be the team's last upload", teammates.platform_name);
+    if let Some(doubt) =
+        teammates.flags.iter().find(|flag| flag.alternative_time() > last.submitted_at)
+    {
+        return Some(Flag::new(format!("{start}. {}", doubt.message), Concern::Order));
+    }
+    let latest = teammates.latest_claim()?.time;
+    let mut doubts = last.flags.iter();
+    let doubt = doubts.find(|flag| flag.alternative_time().is_some_and(|time| time < latest))?;
+    let message = format!(
+        "{start}, because the time of `{}` is in doubt. {}",
+        last.platform_name, doubt.message
+    );
     Some(Flag::new(message, Concern::Order))
 }
 
-/// Returns the flag with which another source gives an upload another time.
-fn doubt_about_time(upload: &Submission) -> Option<&Flag> {
-    upload.flags.iter().find(|flag| matches!(flag.concern, Concern::Lateness { other: Some(_) }))
+/// Returns an upload's time in the download, if a list has replaced it.
+fn time_in_download(upload: &Submission) -> Option<Timestamp> {
+    let listed = upload.submitted_at?;
+    let mut times = upload.flags.iter().filter_map(Flag::alternative_time);
+    times.find(|time| upload.flags.contains(&Flag::other_time(listed, *time, DOWNLOAD)))
 }
 
 /// Returns the last of a student's uploads, with the others.

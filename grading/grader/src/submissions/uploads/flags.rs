@@ -94,6 +94,14 @@ impl Flag {
         matches!(self.concern, Concern::Owner | Concern::Clone { .. })
     }
 
+    /// Returns the time that another source gives, if that is what the flag is about.
+    pub(crate) fn alternative_time(&self) -> Option<Timestamp> {
+        match self.concern {
+            Concern::Lateness { other } => other,
+            _ => None,
+        }
+    }
+
     pub(crate) fn offering(mut self, commit: &str, time: Timestamp, source: TimeSource) -> Flag {
         self.commits.push(SubmissionTime { time, source, commit: Some(commit.to_owned()) });
         self

@@ -1,6 +1,6 @@
 //! A submission: who handed it in, when, and where its bytes are.
 
-use super::flags::{Concern, Flag};
+use super::flags::Flag;
 use super::input::Input;
 use crate::submissions::platforms::{Identity, Number, Platform};
 use jiff::Timestamp;
@@ -186,10 +186,8 @@ impl Submission {
     /// uploads are selected with that.
     pub(crate) fn latest_claim(&self) -> Option<SubmissionTime> {
         let mut latest = self.submitted()?;
-        for flag in &self.flags {
-            if let Concern::Lateness { other: Some(time) } = flag.concern {
-                latest.time = latest.time.max(time);
-            }
+        for time in self.flags.iter().filter_map(Flag::alternative_time) {
+            latest.time = latest.time.max(time);
         }
         Some(latest)
     }
