@@ -279,10 +279,12 @@ fn uploads_without_times_need_a_decision_only_with_an_extension() {
 }
 
 #[test]
-fn a_team_needs_a_decision_only_if_the_sources_disagree_about_its_last_upload() {
+fn a_team_needs_a_decision_if_the_times_of_two_sources_overlap() {
     // By the download, Ana uploaded at 10:00 and Bo at 11:00.
     for (ana, bo, totals) in [
-        ("05:00", "06:00", "ana 10, bo 10"),
+        ("10:00", "11:00", "ana 10, bo 10"),
+        ("09:00", "12:00", "ana 10, bo 10"),
+        ("05:00", "06:00", "ana 10?, bo 10?"),
         ("10:00", "09:00", "ana 10?, bo 10?"),
         ("12:00", "11:00", "ana 10?, bo 10?"),
         ("12:00", "09:00", "ana 10?, bo 10?"),
@@ -323,4 +325,20 @@ fn a_question_about_the_order_names_the_upload_whose_time_is_in_doubt() {
     import_with_times(&course, "12:00", "13:00");
     assert_eq!(course.run(""), "ana 3?, bo 3?");
     assert!(course.read("grades/grades.json").contains("11-00-00_election.rs` is in doubt"));
+}
+
+#[test]
+fn a_list_that_is_too_early_does_not_excuse_a_teammates_late_upload() {
+    let course = course_with_team();
+    course.edit("class/rubric.toml", "10-01T23:59", "10-01T10:00");
+    import_with_times(&course, "09:30", "10:30");
+    assert_eq!(course.run(""), "ana 10?, bo 10?");
+
+    // The list and the download agree on the order.
+    let course = Course::new("id,team\nana,T1\nbo,T1\n");
+    course.edit("class/rubric.toml", "10-01T23:59", "10-01T09:00");
+    course.write("one/Lab_ana_attempt_2020-10-01-10-00-00_election.rs", ALL);
+    course.write("one/Lab_bo_attempt_2020-10-01-11-00-00_election.rs", "+++");
+    import_with_times(&course, "08:30", "09:30");
+    assert_eq!(course.run(""), "ana 10?, bo 10?");
 }

@@ -1,7 +1,6 @@
 //! Groups the rows of some parts into one submission for each student or team.
 
 use super::derive::{Derived, HandIn, Origin};
-use super::listed_times::DOWNLOAD;
 use super::table;
 use crate::say::some_of;
 use crate::submissions::lists::class_list::ClassList;
@@ -10,7 +9,6 @@ use crate::submissions::owners::link::{MatchedClass, link_owners};
 use crate::submissions::owners::nearest::Nearest;
 use crate::submissions::uploads::flags::{Concern, Flag};
 use crate::submissions::uploads::submission::{Submission, TimeSource};
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -244,15 +242,9 @@ impl Batch {
 
 /// Returns a flag if a teammate's upload may be later than the one that counts as the last.
 ///
-/// The doubts of two uploads can come from different sources, so each time that any source gives is
-/// possible. Only the download's own times settle the order.
+/// Each time that any source gives is possible. Even if the sources agree on the order, the
+/// teammate's upload may be later than its listed time says, and nothing else asks about that.
 fn doubt_about_order(teammates: &Submission, last: &Submission) -> Option<Flag> {
-    if let (Some(teammates), Some(last)) = (time_in_download(teammates), time_in_download(last))
-        && teammates < last
-    {
-        return None;
-    }
-
     let start = format!("`{}` may be the team's last upload", teammates.platform_name);
     if let Some(doubt) =
         teammates.flags.iter().find(|flag| flag.alternative_time() > last.submitted_at)
@@ -267,13 +259,6 @@ fn doubt_about_order(teammates: &Submission, last: &Submission) -> Option<Flag> 
         last.platform_name, doubt.message
     );
     Some(Flag::new(message, Concern::Order))
-}
-
-/// Returns an upload's time in the download, if a list has replaced it.
-fn time_in_download(upload: &Submission) -> Option<Timestamp> {
-    let listed = upload.submitted_at?;
-    let mut times = upload.flags.iter().filter_map(Flag::alternative_time);
-    times.find(|time| upload.flags.contains(&Flag::other_time(listed, *time, DOWNLOAD)))
 }
 
 /// Returns the last of a student's uploads, with the others.

@@ -16,7 +16,6 @@ use jiff::civil::DateTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-pub(super) const DOWNLOAD: &str = "The download";
 const OTHER_ASSIGNMENT: &str = "An upload has another participant number than in the grading \
     worksheet, so they seem to be for different assignments, and the worksheet's times are \
     not used.";
@@ -169,7 +168,7 @@ impl Times {
         };
         submission.flags.extend(match submission.submitted() {
             Some(own) if own.source == TimeSource::Platform && own.time != time => {
-                Some(Flag::other_time(time, own.time, DOWNLOAD))
+                Some(Flag::other_time(time, own.time, "The download"))
             }
             // A commit can be older than its upload, but not newer.
             Some(own) if own.time > time => {
